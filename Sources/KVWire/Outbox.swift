@@ -47,20 +47,6 @@ struct Outbox: ~Copyable {
     return result
   }
 
-  /// Duplicates the contents of `other` into a pipe, to be sent after `framing`. Returns false if no pipe is available
-  /// or the contents do not fit.
-  mutating func share(_ other: borrowing Pipe, framing: [UInt8]) -> Bool {
-    precondition(isEmpty, "a piece is sent before the one ahead of it has gone")
-    guard let pipes, var pipe = pipes.borrow() else { return false }
-    guard (try? pipe.duplicate(other)) == true else {
-      pipes.put(pipe)
-      return false
-    }
-    pending = framing[...]
-    self.pipe = consume pipe
-    return true
-  }
-
   /// Sends as much of the pending output as the socket accepts, without waiting.
   mutating func flush(on sink: borrowing Stream) throws(StreamError) {
     while !pending.isEmpty {

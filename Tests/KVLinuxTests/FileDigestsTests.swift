@@ -54,7 +54,7 @@ import TestSupport
         group.addTask {
           var generator = SeededGenerator(round: size, 54)
           let bytes = Payload(byteCount: size, &generator).bytes
-          let digests = FileDigests([.md5, .sha256], of: shared, on: threads)
+          let digests = FileDigests([.md5, .sha256], of: .file(shared), on: threads)
           var offset = 0
           while offset < size {
             let next = bytes[offset...].prefix(
@@ -70,7 +70,7 @@ import TestSupport
   }
 
   @Test func aFileThatCannotBeReadHasNoDigestAndHoldsNoWriter() async throws {
-    let digests = FileDigests([.md5], of: try create("short"), on: DigestThreads(on: Wire.executor))
+    let digests = FileDigests([.md5], of: .file(try create("short")), on: DigestThreads(on: Wire.executor))
     await digests.advance(to: 2 * DigestQueue.unhashedBytesMax)
     await #expect(throws: SystemError.self) { try await digests.finish(at: 3 * DigestQueue.unhashedBytesMax) }
   }

@@ -2,7 +2,7 @@ import Testing
 
 @testable import KVWire
 
-struct LagTests {
+struct ReceiverLagTests {
   private static let lagMax = Duration.seconds(2)
 
   /// How long the others waited for it alone, how long it all took, how many MiB it took, and whether that is too much.
@@ -20,9 +20,10 @@ struct LagTests {
   func oneThatKeepsTheOthersFromGettingAnywhereIsLeftOut(
     held: Double, elapsed: Double, mebibytes: Int, isTooMuch: Bool
   ) {
-    var lag = SinkLagTracker()
+    var lag = ReceiverLag()
     lag.recordWait(.seconds(held) / 2)
     lag.recordWait(.seconds(held) / 2)
+    lag.recordProgress()
     #expect(lag.isTooSlow(of: mebibytes << 20, in: .seconds(elapsed), lagMax: Self.lagMax) == isTooMuch)
   }
 }

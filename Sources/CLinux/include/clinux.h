@@ -35,7 +35,6 @@ ssize_t clinux_send_two(int socket, const void *head, size_t head_bytes, const v
 // Returns the approximate free space in the socket's send buffer; 0 or less if it is full or the size is unknown.
 long clinux_send_room(int socket);
 ssize_t clinux_splice(int from, int to, size_t bytes, int more);
-ssize_t clinux_tee(int from, int to, size_t bytes);
 // Starts write-back of a range, and waits for it if `waits` is set. A length of 0 means up to the end of the file.
 int clinux_write_out(int file, off_t offset, off_t bytes, int waits);
 // Returns 1 if the whole file system, including its journal, is on one device, 0 if not, and -1 if that is unknown.

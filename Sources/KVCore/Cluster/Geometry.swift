@@ -19,6 +19,9 @@ package enum Geometry {
   /// it saves.
   package static var chainedBytesMin: Int { isSmall ? 64 << 10 : 1 << 20 }
 
+  /// The maximum number of an upload's bytes that its coordinator holds. They cover the bytes in flight along a chain.
+  package static var uploadWindowBytes: Int { isSmall ? 128 << 10 : 8 << 20 }
+
   /// The number of hosts to which a node sends a heartbeat each second, even if they have just reported.
   package static var heartbeatsPerRound: Int { isSmall ? 2 : 4 }
 

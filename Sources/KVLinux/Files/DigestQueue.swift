@@ -13,8 +13,10 @@ final class DigestQueue: Sendable {
   /// that has dequeued the job, or by the writer after the last piece.
   final class Job: @unchecked Sendable {
     let digest: BodyDigest
-    /// The file to hash. Like the digest, it belongs to the worker. Nil once the job has been dropped.
-    fileprivate var source: SharedFile?
+    /// The bytes to hash. Like the digest, they belong to the worker. Nil once the job has been dropped.
+    fileprivate var source: DigestSource?
+    /// How far the writer may be ahead of the hashing.
+    fileprivate var leadBytes = unhashedBytesMax
     /// The offsets of the bytes that have been written but not yet hashed.
     fileprivate var pending = 0..<0
     fileprivate var isComplete = false
@@ -24,7 +26,7 @@ final class DigestQueue: Sendable {
     fileprivate var failure: SystemError?
     fileprivate var writer: CheckedContinuation<Void, Never>?
 
-    init(_ algorithm: StatedDigest.Algorithm, of source: SharedFile) {
+    init(_ algorithm: StatedDigest.Algorithm, of source: DigestSource) {
       (digest, self.source) = (BodyDigest(algorithm), source)
     }
 
@@ -65,25 +67,26 @@ final class DigestQueue: Sendable {
   }
 
   /// Records the file's current length and queues the job if it has work. Returns whether the writer must call `wait`.
-  func advance(_ job: Job, to byteCount: Int, isComplete: Bool) -> Bool {
+  func advance(_ job: Job, to byteCount: Int, leadBytes: Int, isComplete: Bool) -> Bool {
     state.withLock { state in
       (job.pending, job.isComplete) = (job.pending.lowerBound..<byteCount, isComplete)
+      job.leadBytes = min(leadBytes, Self.unhashedBytesMax)
       if job.hasWork, !job.isActive {
         job.isActive = true
         state.activeCount += 1
         state.ready.append(job)
       }
       addWorker(&state)
-      return job.blocksWriter(leadBytes: Self.unhashedBytesMax)
+      return job.blocksWriter(leadBytes: job.leadBytes)
     }
   }
 
   /// Waits until a complete file is fully hashed, or until the lead of an incomplete file's writer is at most half of
-  /// `unhashedBytesMax`.
+  /// its limit.
   nonisolated(nonsending) func wait(for job: Job) async {
     await withCheckedContinuation { writer in
       let isHeld = state.withLock { _ in
-        if job.blocksWriter(leadBytes: Self.unhashedBytesMax / 2) { job.writer = writer }
+        if job.blocksWriter(leadBytes: job.leadBytes / 2) { job.writer = writer }
         return job.writer != nil
       }
       if !isHeld { writer.resume() }
@@ -95,6 +98,8 @@ final class DigestQueue: Sendable {
     if let failure = state.withLock({ _ in job.failure }) { throw failure }
     return job.digest.result
   }
+
+  func hashedByteCount(of job: Job) -> Int { state.withLock { _ in job.pending.lowerBound } }
 
   /// Cancels a job. It is dropped after its next piece.
   func cancel(_ job: Job) { state.withLock { _ in job.isCancelled = true } }
@@ -121,7 +126,7 @@ final class DigestQueue: Sendable {
       ThreadBuffer.withBytes { buffer in
         for lane in pieces.indices {
           do throws(SystemError) {
-            try pieces[lane].job.source?.file.read(pieces[lane].offsets, into: &buffer, from: lane * byteCount)
+            try pieces[lane].job.source?.read(pieces[lane].offsets, into: &buffer, from: lane * byteCount)
           } catch {
             pieces[lane].failure = error
           }
@@ -142,7 +147,7 @@ final class DigestQueue: Sendable {
         let job = piece.job
         (job.pending, job.failure) = (piece.offsets.upperBound..<job.pending.upperBound, piece.failure)
         if job.hasWork { state.ready.append(job) } else { deactivate(job, &state) }
-        if !job.blocksWriter(leadBytes: Self.unhashedBytesMax / 2), let writer = job.writer.take() {
+        if !job.blocksWriter(leadBytes: job.leadBytes / 2), let writer = job.writer.take() {
           writers.append(writer)
         }
       }

@@ -10,6 +10,28 @@ package final class SharedFile: Sendable {
   package init(_ file: consuming File) { self.file = file }
 }
 
+/// The place from which the digest threads read a value while it arrives.
+package enum DigestSource: Sendable {
+  case file(SharedFile)
+  /// Returns some bytes from an offset on, or none if they are no longer available.
+  case memory(@Sendable (Int) -> ArraySlice<UInt8>)
+
+  /// Reads all bytes at `offsets` into `buffer`, starting at index `start`. Fails with EIO if some are missing.
+  func read(_ offsets: Range<Int>, into buffer: inout MutableRawSpan, from start: Int) throws(SystemError) {
+    switch self {
+    case .file(let shared): try shared.file.read(offsets, into: &buffer, from: start)
+    case .memory(let bytesFrom):
+      var rest = offsets
+      while !rest.isEmpty {
+        let (bytes, target) = (bytesFrom(rest.lowerBound).prefix(rest.count), start + offsets.count - rest.count)
+        guard !bytes.isEmpty else { throw SystemError(call: "read", code: EIO) }
+        buffer.withUnsafeMutableBytes { UnsafeMutableRawBufferPointer(rebasing: $0[target...]).copyBytes(from: bytes) }
+        rest = rest.dropFirst(bytes.count)
+      }
+    }
+  }
+}
+
 /// The threads that hash large values concurrently with the threads that receive them.
 package final class DigestThreads: Sendable {
   fileprivate let md5: DigestQueue
@@ -30,29 +52,32 @@ package final class DigestThreads: Sendable {
   }
 }
 
-/// Computes the digests of a file on `DigestThreads` while one task writes the file sequentially.
+/// Computes the digests of a file, or of bytes in memory, on `DigestThreads` while one task appends to them.
 package final class FileDigests: Sendable {
   private let jobs: [(queue: DigestQueue, job: DigestQueue.Job)]
 
-  package init(_ algorithms: [StatedDigest.Algorithm], of file: SharedFile, on threads: DigestThreads) {
-    jobs = algorithms.map { ($0 == .md5 ? threads.md5 : threads.others, DigestQueue.Job($0, of: file)) }
+  package init(_ algorithms: [StatedDigest.Algorithm], of source: DigestSource, on threads: DigestThreads) {
+    jobs = algorithms.map { ($0 == .md5 ? threads.md5 : threads.others, DigestQueue.Job($0, of: source)) }
   }
 
   deinit { for (queue, job) in jobs { queue.cancel(job) } }
 
-  /// Records the file's current length, and waits if the hashing is far behind.
-  nonisolated(nonsending) package func advance(to byteCount: Int) async {
-    await advance(to: byteCount, isComplete: false)
+  /// The number of bytes that all digests have covered, and that the source may therefore release.
+  package var hashedByteCount: Int { jobs.map { $0.queue.hashedByteCount(of: $0.job) }.min() ?? .max }
+
+  /// Records the current length, and waits if the hashing is far behind, or by more than `leadBytes`.
+  nonisolated(nonsending) package func advance(to byteCount: Int, leadBytes: Int = .max) async {
+    await advance(to: byteCount, leadBytes: leadBytes, isComplete: false)
   }
 
   /// Waits until the complete file is hashed, and returns its digests. Call it once, after the last `advance`.
   nonisolated(nonsending) package func finish(at byteCount: Int) async throws(SystemError) -> [StatedDigest] {
-    await advance(to: byteCount, isComplete: true)
+    await advance(to: byteCount, leadBytes: 0, isComplete: true)
     return try jobs.map { queue, job throws(SystemError) in try queue.result(of: job) }
   }
 
-  nonisolated(nonsending) private func advance(to byteCount: Int, isComplete: Bool) async {
-    let behind = jobs.filter { $0.queue.advance($0.job, to: byteCount, isComplete: isComplete) }
+  nonisolated(nonsending) private func advance(to byteCount: Int, leadBytes: Int, isComplete: Bool) async {
+    let behind = jobs.filter { $0.queue.advance($0.job, to: byteCount, leadBytes: leadBytes, isComplete: isComplete) }
     for (queue, job) in behind { await queue.wait(for: job) }
   }
 }

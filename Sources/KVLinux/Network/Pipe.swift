@@ -57,28 +57,4 @@ package struct Pipe: ~Copyable, Sendable {
     if case .moved(let count) = result { byteCount -= count }
     return result
   }
-
-  /// Duplicates the contents of `other` into this empty pipe without copying (tee(2)). Returns false if they do not all
-  /// fit; this pipe's contents must then be discarded.
-  package mutating func duplicate(_ other: borrowing Pipe) throws(SystemError) -> Bool {
-    precondition(byteCount == 0, "a pipe is filled only when it is empty")
-    let result = try transferCall("tee") {
-      clinux_tee(other.readEnd.number, writeEnd.number, other.byteCount)
-    }
-    if case .moved(let count) = result { byteCount = count }
-    return byteCount == other.byteCount
-  }
-
-  /// Moves all bytes from the pipe into the buffer, which must be large enough, and returns their number.
-  package mutating func empty(into bytes: inout MutableRawSpan) throws(SystemError) -> Int {
-    let held = byteCount
-    precondition(held <= bytes.byteCount, "a pipe holds more than the buffer has room for")
-    let result = try bytes.withUnsafeMutableBytes { buffer throws(SystemError) in
-      try transferCall("read") { read(readEnd.number, buffer.baseAddress, held) }
-    }
-    // A single read returns everything that the pipe holds (pipe(7)).
-    precondition(result == .moved(held), "a pipe holds less than was put into it")
-    byteCount = 0
-    return held
-  }
 }

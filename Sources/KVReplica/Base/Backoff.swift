@@ -1,13 +1,13 @@
 /// The pauses between the retries of work that keeps failing. Each is twice as long as the last, up to a limit.
-struct Backoff: Sendable {
+package struct Backoff: Sendable {
   private let bounds: ClosedRange<Duration>
   private var pause: Duration
 
   /// The first pause is the lower bound.
-  init(_ bounds: ClosedRange<Duration>) { (self.bounds, pause) = (bounds, bounds.lowerBound) }
+  package init(_ bounds: ClosedRange<Duration>) { (self.bounds, pause) = (bounds, bounds.lowerBound) }
 
   /// Returns the pause after a failure, and doubles the following one.
-  mutating func nextPause() -> Duration {
+  package mutating func nextPause() -> Duration {
     defer { pause = min(pause * 2, bounds.upperBound) }
     return pause
   }

@@ -38,11 +38,12 @@ struct RequestBody: ~Copyable {
   init(of bytes: [UInt8]) { self.init(Stream(of: bytes), .length(bytes.count)) }
 
   /// Sends `100 Continue` if the client is waiting for it (RFC 9110 section 10.1.1).
-  nonisolated(nonsending) mutating func sendContinue() async throws(ExchangeError) {
+  nonisolated(nonsending) mutating func sendContinue(with fields: HTTPFields? = nil) async throws(ExchangeError) {
     isBodyRequested = true
     guard awaitsContinue else { return }
     awaitsContinue = false
-    try await sendInterim(HTTPDialect.continueHead)
+    try await sendInterim(
+      fields.map { HTTPResponseHead(status: 100, fields: $0).encoded() } ?? HTTPDialect.continueHead)
   }
 
   /// Sends the head of an interim response.

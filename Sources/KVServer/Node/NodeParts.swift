@@ -129,7 +129,7 @@ struct NodeParts: Sendable {
       current: current, local: own,
       replicated: ReplicatedValues(
         local: own, coordinator: coordinator, writes: replica.writes, current: current, reports: replica.reports,
-        relay: relay),
+        relay: relay, windows: UploadWindows()),
       relay: relay, cached: CachedValues(coordinator: coordinator, relay: relay, health: health, logger: logger),
       listing: Listing(
         store: store, peers: peers, network: executors.network, decisions: coordinator, incomplete: incomplete,

@@ -4,11 +4,12 @@ import KVLinux
 import KVReplica
 import KVStore
 import KVWire
+import Synchronization
 
 /// Writes whose value may have to be stored in parts.
 ///
-/// If the length is stated, the node that received the request splits the value as it arrives. Otherwise the value goes
-/// to its key's owner like any other, and the owner splits it once it has outgrown one file.
+/// If the length is stated, the node that received the request splits the value as it arrives. Otherwise the value is
+/// sent to its key's owners like any other, and is split once it has outgrown one file.
 extension LargeValues {
   func write(
     _ request: ValueRequest, _ cluster: Cluster, _ body: inout RequestBody
@@ -91,42 +92,69 @@ extension LargeValues {
     }
   }
 
-  /// Finishes a PUT that has outgrown its first file. Stores the rest of the client's bytes first, so that the
-  /// connection does not stall, and then splits the first file into parts.
+  /// Finishes a PUT that has outgrown its first file. That file is split into parts while the rest arrives: the client
+  /// must not stall, and a staged file does not survive a restart of its hosts.
   private func putRest(
     of request: ValueRequest, after first: FirstFile, _ body: inout RequestBody
   ) async throws(ExchangeError) -> Answer {
-    var source = PartSource(request: request, offset: first.byteCount)
-    var unread: Handoff<StoredValue>? = first.file
-    let outcome = await Result(of: { () async throws(ExchangeError) in
-      var upload = try await begin(request, partBytes: first.partBytes, current.value)
-      return try await upload.run { upload throws(ExchangeError) in
-        try await upload.append(&body, &source)
-        unread = nil
-        let committed = try await body.keepInformed(if: request.relayMark != nil) { [upload] in
-          await self.commit(upload, request, beginningWith: first.file)
-        }
-        upload = committed.upload
-        return try committed.outcome.get()
+    var upload: PartUpload
+    do throws(ExchangeError) { upload = try await begin(request, partBytes: first.partBytes, current.value) } catch {
+      await singleFiles.discard(first)
+      throw error
+    }
+    let splitting = FirstFileSplitting()
+    var source = PartSource(request: request, offset: first.byteCount, sharesRecord: true)
+    source.admit = { _ throws(ExchangeError) in try splitting.check() }
+    let response = try await upload.run { upload throws(ExchangeError) in
+      let begun = upload
+      async let split: Void = splitting.run { () async throws(ExchangeError) in
+        try await self.split(first, begun, request)
       }
-    })
-    if let unread { await singleFiles.local.store.close(unread) }
-    return Answer(try outcome.get(), receivedBytes: source.offset)
+      let rest = await Result(of: { () async throws(ExchangeError) in try await upload.append(&body, &source) })
+      try await body.keepInformed(if: request.relayMark != nil) { await splitting.awaitEnd() }
+      await split
+      let isOpen = try await upload.reload()
+      try rest.get()
+      try splitting.check()
+      guard isOpen else { throw .refused(upload.conflictFailure) }
+      let committed = try await body.keepInformed(if: request.relayMark != nil) { [upload] in
+        // The upload is returned even on failure, because the caller must still end it.
+        var upload = upload
+        let outcome = await Result(of: { () async throws(ExchangeError) in try await upload.commitList(request, nil) })
+        return (upload: upload, outcome: outcome)
+      }
+      upload = committed.upload
+      return try committed.outcome.get()
+    }
+    return Answer(response, receivedBytes: source.offset)
   }
 
-  /// Adds the file's bytes at offset 0 and stores the part list. The upload is returned even on failure, because the
-  /// caller must still end it.
-  private func commit(
-    _ upload: PartUpload, _ request: ValueRequest, beginningWith file: Handoff<StoredValue>
-  ) async -> (upload: PartUpload, outcome: Result<Response, ExchangeError>) {
-    var (upload, source) = (upload, PartSource(request: request, offset: 0))
-    let outcome = await Result(of: { () async throws(ExchangeError) in
-      try await singleFiles.local.withBody(of: file, about: request.subject) { bytes throws(ExchangeError) in
-        try await upload.append(&bytes, &source)
-      }
-      return try await upload.commitList(request, nil)
-    })
-    return (upload, outcome)
+  /// Adds the first file's bytes to the upload, at offset 0.
+  private func split(_ first: FirstFile, _ upload: PartUpload, _ request: ValueRequest) async throws(ExchangeError) {
+    var (upload, source) = (upload, PartSource(request: request, offset: 0, sharesRecord: true))
+    try await singleFiles.withBody(of: first, request) { bytes throws(ExchangeError) in
+      try await upload.append(&bytes, &source)
+    }
+  }
+}
+
+/// The outcome of splitting a first file, which the task that receives the rest of the value watches.
+private final class FirstFileSplitting: Sendable {
+  private let outcome = Mutex<Result<Void, ExchangeError>?>(nil)
+  private let ended = Event()
+
+  func run(_ split: @Sendable () async throws(ExchangeError) -> Void) async {
+    let result = await Result(of: split)
+    outcome.withLock { $0 = result }
+    ended.signal()
+  }
+
+  /// Throws if the splitting has failed.
+  func check() throws(ExchangeError) { try outcome.withLock { $0 }?.get() }
+
+  /// Waits for the end. Each step of the splitting has its own timeout.
+  func awaitEnd() async {
+    while !Task.isCancelled, await !ended.wait(until: .after(.seconds(60)), for: { outcome.withLock { $0 != nil } }) {}
   }
 }
 

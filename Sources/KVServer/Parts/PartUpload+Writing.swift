@@ -18,7 +18,9 @@ struct PartSource {
   var keepsFragments = false
   /// Whether other requests add parts in parallel, each preferably stored on the host that received it.
   var isParallel = false
-  /// Throws if the quota does not allow the bytes up to the given offset.
+  /// Whether another task of the same request adds parts concurrently.
+  var sharesRecord = false
+  /// Throws if the bytes up to the given offset must not be stored, for example because of a quota.
   var admit: @Sendable (Int) async throws(ExchangeError) -> Void = { _ in }
 }
 
@@ -46,7 +48,7 @@ extension PartUpload {
     }
     var passage = PartTransfer(offsets: start..<record.partRange(at: start).upperBound, size: size)
     let part = try await place(&passage, &body, source)
-    do throws(ExchangeError) { try await add(part, retries: source.isParallel) } catch {
+    do throws(ExchangeError) { try await add(part, retries: source.isParallel || source.sharesRecord) } catch {
       // After any other failure, the save may still take effect, so the part must stay.
       if error.kind == .conflict { await removeUnlessAdded(part) }
       throw error

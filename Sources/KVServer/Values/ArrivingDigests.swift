@@ -6,25 +6,25 @@ import KVReplica
 import KVStore
 import KVWire
 
-/// The digests of a value that is being received. Each is computed once in the cluster, by the owner that receives the
-/// client's bytes.
+/// The digests of a value that is being received. Each is computed once in the cluster, by the node that coordinates
+/// the upload.
 ///
-/// The other owners trust these digests. They compute the checksum themselves and accept the value only if it matches
+/// The owners trust these digests. They compute the checksum themselves and accept the value only if it matches
 /// the coordinator's, which shows that they hold the bytes that the digests describe.
 struct ArrivingDigests: ~Copyable {
   private let request: ValueRequest
   /// The digests of a small value, computed on the receiving thread.
   private var inline: BodyDigests?
-  /// The digests of a large value, computed from its file on the digest threads.
+  /// The digests of a large value, computed on the digest threads.
   private var backgroundDigests: FileDigests?
 
-  /// `file` is where the bytes are written; nil if they stay in memory.
-  init(_ request: ValueRequest, of file: SharedFile?, on threads: DigestThreads) {
+  /// `source` is where the bytes can be read again; nil if they cannot.
+  init(_ request: ValueRequest, of source: DigestSource?, on threads: DigestThreads) {
     self.request = request
     let algorithms = request.digestAlgorithms
     if algorithms.isEmpty || request.staging?.hasDigestTrailer == true { return }
-    if let file, request.valueBytes ?? .max > SmallContent.bytesMax {
-      backgroundDigests = FileDigests(algorithms, of: file, on: threads)
+    if let source, request.valueBytes ?? .max > SmallContent.bytesMax {
+      backgroundDigests = FileDigests(algorithms, of: source, on: threads)
     } else {
       inline = BodyDigests(request)
     }
@@ -33,18 +33,26 @@ struct ArrivingDigests: ~Copyable {
   /// Adds the next bytes of the value to the inline digests.
   func update(_ bytes: RawSpan) { inline?.update(bytes) }
 
-  /// Reports how many bytes have been written to the file, and waits if the digest threads are far behind.
-  nonisolated(nonsending) func advance(to byteCount: Int) async { await backgroundDigests?.advance(to: byteCount) }
+  /// The number of bytes that the source may release.
+  var hashedByteCount: Int { backgroundDigests?.hashedByteCount ?? .max }
+
+  /// Reports how many bytes the source has received, and waits if the digest threads are far behind.
+  nonisolated(nonsending) func advance(to byteCount: Int, leadBytes: Int = .max) async {
+    await backgroundDigests?.advance(to: byteCount, leadBytes: leadBytes)
+  }
 
   /// Checks the size and digests of a received value, and returns the fields to store with it. A paused body (see
-  /// `FirstFile`) cannot be checked yet and yields no fields.
+  /// `FirstFile`) cannot be checked yet, and yields only the digests of the bytes so far.
   nonisolated(nonsending) func fields(
     after byteCount: Int, of body: BodyReader, _ size: ValueSizeCheck
   ) async -> Result<ValueFields, ExchangeError> {
-    if body.isPaused { return .success(ValueFields()) }
     let computed: [StatedDigest]?
     do throws(SystemError) { computed = try await backgroundDigests?.finish(at: byteCount) } catch {
       return .failure(.refused(StoreError.failed(error).failure(.put, request.key)))
+    }
+    if body.isPaused {
+      return .success(
+        ValueFields().with(computed?.filter { request.options.wantedDigests.contains($0.algorithm) } ?? []))
     }
     do throws(Failure) {
       try size.checkComplete(byteCount)

@@ -22,7 +22,7 @@ extension LocalValues {
     }
     if request.options.isComposed { return try await putComposed(request, limits, condition, epoch, &body) }
     var value = try await stage(request, epoch)
-    let partBytes = limitToOneFile(&body)
+    let partBytes = body.limitToOneFile(in: space)
     defer { body.reader.resume() }
     let fields = try await receive(&value, request, size, &body)
     guard body.reader.isPaused else { return try await finishPut(&value, fields, condition, request, epoch) }
@@ -72,52 +72,14 @@ extension LocalValues {
     }
   }
 
-  /// Receives a value that has other owners too, and seals it for their vote. `push` streams it to them meanwhile. Must
-  /// be called inside `Store.runIncomingTransfer`.
+  /// Receives a value and seals it for the owners' vote. Must be called inside `Store.runIncomingTransfer`.
   func receiveToSeal(
-    _ request: ValueRequest, _ limits: Limits, as blobID: BlobID, _ push: BlobPush?, _ body: inout RequestBody
+    _ request: ValueRequest, _ limits: Limits, as blobID: BlobID, _ body: inout RequestBody
   ) async throws(ExchangeError) -> ReceivedValue {
     let size = try checkHead(of: request, limits)
     var value = try await stage(request, 0)
-    let blob = push.map { _ in growingBlobs.add(blobID, in: value.sharedFile) }
-    defer { if blob != nil { growingBlobs.remove(blobID) } }
-    guard var transfer = try await push?.begin(request) else {
-      let fields = try await receive(&value, request, size, &body)
-      return try await seal(&value, fields, request, as: blobID)
-    }
-    try await body.sendContinue()
-    let digests = ArrivingDigests(request, of: value.sharedFile, on: digestThreads)
-    var fields = Result<ValueFields, ExchangeError>.failure(.broken(reason: "the value has not ended"))
-    let meter = push?.localDiskMeter()
-    try await transfer.run(&body.reader, from: &body.stream) { bytes in
-      digests.update(bytes)
-      let began = Instant.now
-      defer { meter?.recordWait(since: began) }
-      do throws(StoreError) { try value.append(bytes) } catch { return error.failure(.put, request.key) }
-      do throws(Failure) { try size.check(value.byteCount) } catch { return error }
-      return nil
-    } pace: {
-      await blob?.grow(to: $0)
-      await digests.advance(to: $0)
-    } digests: { body in
-      blob?.end(isComplete: true)
-      fields = await digests.fields(after: value.byteCount, of: body, size)
-      return try? fields.get().digests
-    }
-    let received: Result<ReceivedValue, ExchangeError>
-    do throws(ExchangeError) {
-      let began = Instant.now
-      received = .success(try await seal(&value, try fields.get(), request, as: blobID))
-      meter?.recordWait(since: began)
-      meter?.recordTransfer(value.byteCount)
-      meter?.finish()
-    } catch {
-      received = .failure(error)
-    }
-    // Waits even if no round will use the bytes: an owner that was told to drop them before it had stored them would
-    // keep them for a long time.
-    await transfer.finish(byteCount: value.byteCount)
-    return try received.get()
+    let fields = try await receive(&value, request, size, &body)
+    return try await seal(&value, fields, request, as: blobID)
   }
 
   /// Receives into memory a value that is small enough to travel with the vote request to all owners, including this
@@ -187,7 +149,7 @@ extension LocalValues {
     from offset: Int = 0, _ blob: GrowingBlob? = nil, store: (RawSpan) -> Failure?
   ) async throws(ExchangeError) -> ValueFields {
     try await body.sendContinue()
-    let digests = ArrivingDigests(request, of: file, on: digestThreads)
+    let digests = ArrivingDigests(request, of: file.map { .file($0) }, on: digestThreads)
     var turn = TimeSlice()
     var byteCount = offset
     while !body.reader.isComplete {
@@ -208,7 +170,7 @@ extension LocalValues {
       }
       byteCount += count
       try mappingFailures { () throws(Failure) in try size.check(byteCount) }
-      await blob?.grow(to: byteCount)
+      blob?.grow(to: byteCount)
       await digests.advance(to: byteCount)
       await turn.moved(count)
     }

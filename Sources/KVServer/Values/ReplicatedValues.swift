@@ -6,16 +6,16 @@ import KVReplica
 import KVStore
 import KVWire
 
-/// Coordinates requests for keys that several hosts own, and writes of keys with versions. Hosts that do not own the
-/// key relay to the first owner that responds.
+/// Coordinates requests for keys that several hosts own, and writes of keys with versions. A host that does not own the
+/// key coordinates only streamed uploads, and relays other requests to the first owner that responds.
 ///
 /// A GET reads from a majority of the owners, once for all concurrent readers of the key (`ReadCoalescer`), and sends
 /// the value from this node or from the next owner that has it. If that transfer fails, another owner sends the rest
 /// (`Failover`).
 ///
 /// A PUT:
-/// 1. The bytes are streamed to all owners as they arrive, under a blob ID (`BlobPush`), usually along a `Chain`. They
-///    wait in `staging/`. Small values travel with the vote requests instead.
+/// 1. The bytes are streamed to all owners as they arrive, under a blob ID (`BlobTransfer`), usually along a chain.
+///    They wait in `staging/`. Small values travel with the vote requests instead.
 /// 2. If the key has gained other owners meanwhile, they are sent the bytes too, even by a disk that has left the
 ///    layout.
 /// 3. The first owner that responds coordinates the vote (`Writes`). An owner that still lacks the bytes fetches them
@@ -33,6 +33,7 @@ struct ReplicatedValues: Sendable {
   let reports: PeerReports
   /// Forwards requests for values that this node lacks to other owners.
   let relay: Relay
+  let windows: UploadWindows
 
   /// Executes a request as its coordinator.
   nonisolated(nonsending) func serve(
@@ -49,7 +50,21 @@ struct ReplicatedValues: Sendable {
     _ request: ValueRequest, _ cluster: Cluster, _ body: inout RequestBody
   ) async throws(ExchangeError) -> FileOutcome {
     try await checkEarly(request, cluster)
+    if let view = streamingView(of: request, cluster) {
+      let blob: BlobID
+      do throws(ExchangeError) { blob = try await newBlobID(request) } catch {
+        return .done(try await relayPut(request, after: error, cluster, &body))
+      }
+      return try await putStreamed(request, as: blob, to: view, &body)
+    }
     if let answer = try await putElsewhere(request, cluster, &body) { return .done(answer) }
+    return try await putOnThisDisk(request, cluster, &body)
+  }
+
+  /// Stores a value that is small or composed, or that has versions and no other owner.
+  private func putOnThisDisk(
+    _ request: ValueRequest, _ cluster: Cluster, _ body: inout RequestBody
+  ) async throws(ExchangeError) -> FileOutcome {
     let upload = try await newBlobID(request)
     if let byteCount = request.storedBytes, byteCount <= Self.sentBytesMax {
       let (received, content) = try await local.receiveToSend(request, cluster.limits, as: upload, &body)
@@ -66,14 +81,13 @@ struct ReplicatedValues: Sendable {
             try await local.composeToSeal(request, cluster.limits, as: upload, push, { await find($0) }, &body), nil
           )
         }
-        let partBytes = local.limitToOneFile(&body)
+        let partBytes = body.limitToOneFile(in: local.space)
         defer { body.reader.resume() }
-        let received = try await local.receiveToSeal(request, cluster.limits, as: upload, push, &body)
+        let received = try await local.receiveToSeal(request, cluster.limits, as: upload, &body)
         guard body.reader.isPaused else { return (received, nil) }
         return (received, try await local.takeFirstFile(received, of: request, partBytes: partBytes))
       }
       guard let first else { return .done(try await finishPut(request, received, push, telling: body)) }
-      push?.discard(request)
       return .outgrown(first)
     } catch {
       // No round needs the bytes any more, unless the outcome is unknown. In that case a round may still be running,
@@ -111,12 +125,19 @@ struct ReplicatedValues: Sendable {
         for: max(request.storedBytes ?? 0, request.options.requiredFreeBytes ?? 0), of: request.key)
       return nil
     } catch {
-      // The node that relayed the request tries the next owner itself.
-      guard request.relayMark == nil, cluster.topology.layout?.isReplicated == true,
-        let answer = try await ask(otherOwners(of: request, cluster), request, cluster, &body)
-      else { throw .refused(error.failure(request.operation, request.key)) }
-      return answer
+      return try await relayPut(request, after: .refused(error.failure(request.operation, request.key)), cluster, &body)
     }
+  }
+
+  /// Relays a PUT that this node's disk has refused to another owner, or throws the refusal.
+  nonisolated(nonsending) private func relayPut(
+    _ request: ValueRequest, after refusal: ExchangeError, _ cluster: Cluster, _ body: inout RequestBody
+  ) async throws(ExchangeError) -> Answer {
+    // The node that relayed the request tries the next owner itself.
+    guard request.relayMark == nil, cluster.topology.layout?.isReplicated == true,
+      let answer = try await ask(otherOwners(of: request, cluster), request, cluster, &body)
+    else { throw refusal }
+    return answer
   }
 
   func otherOwners(of request: ValueRequest, _ cluster: Cluster) -> [Peer] {
@@ -126,6 +147,10 @@ struct ReplicatedValues: Sendable {
   }
 
   nonisolated(nonsending) func newBlobID(_ request: ValueRequest) async throws(ExchangeError) -> BlobID {
+    // Hosts outside the layout share one member number, so only chance can keep their IDs apart.
+    if current.value.topology.ownMember == nil {
+      return BlobID(member: Member(0), counter: .random(in: 1 << 62..<1 << 63))
+    }
     do throws(SystemError) {
       let stamp = try await local.store.nextSoleOwnerBallot()
       return BlobID(member: stamp.member, counter: stamp.counter)
@@ -135,17 +160,16 @@ struct ReplicatedValues: Sendable {
     }
   }
 
-  /// Returns the push that streams the bytes to the other owners, or nil if there are no other owners or the value is
-  /// small enough to travel with the vote request.
+  /// Returns the push that asks the other owners to compose the value, or nil if there are none or it is not composed.
   private func push(of request: ValueRequest, as blob: BlobID, _ cluster: Cluster) -> BlobPush? {
-    if let byteCount = request.storedBytes, byteCount <= SmallContent.bytesMax { return nil }
+    guard request.options.isComposed else { return nil }
     guard let layout = cluster.topology.layout, layout.view(of: request.key.slot).voters.count > 1 else { return nil }
     let countMin = layout.view(of: request.key.slot).owners.count / 2
     return push(as: blob, to: otherOwners(of: request, cluster), countMin: countMin)
   }
 
-  private func push(as blob: BlobID, to owners: [Peer], countMin: Int) -> BlobPush {
-    BlobPush(blob, to: owners, countMin: countMin, relay, coordinator.backgroundTasks, current)
+  func push(as blob: BlobID, to owners: [Peer], countMin: Int = 0) -> BlobPush {
+    BlobPush(blob, to: owners, countMin: countMin, relay.peers, coordinator.backgroundTasks, current)
   }
 
   /// Refuses a PUT whose condition fails already, before its bytes are sent.
@@ -205,11 +229,7 @@ struct ReplicatedValues: Sendable {
       await local.store.blobs.dropUpload(registerValue.blob, of: request.key)
     }
     if !written.isNew { push?.discard(request) }
-    let created = written.existed.map { !$0 }
-    let response = Response.stored(
-      request.key, checksum: registerValue.checksum, created: created, digests: received.digests,
-      version: written.record)
-    return Answer(response, receivedBytes: registerValue.valueBytes)
+    return written.answer(to: request, received)
   }
 
   nonisolated(nonsending) private func delete(_ request: ValueRequest) async throws(ExchangeError) -> Answer {
@@ -218,17 +238,26 @@ struct ReplicatedValues: Sendable {
   }
 
   /// The result of a successful write.
-  private struct WriteResult {
+  struct WriteResult {
     /// Whether the key had a value before, or nil if that is unknown.
     let existed: Bool?
     /// Whether this attempt made the write, rather than an earlier one.
     var isNew = true
     var record: VersionRecord?
+
+    /// Returns the response to the PUT that made this write.
+    func answer(to request: ValueRequest, _ received: ReceivedValue) -> Answer {
+      let value = received.registerValue
+      let response = Response.stored(
+        request.key, checksum: value.checksum, created: existed.map { !$0 }, digests: received.digests, version: record)
+      return Answer(response, receivedBytes: value.valueBytes)
+    }
   }
 
   /// Writes if the condition holds. A DELETE without a value changes nothing. `prepare` is called before each round.
-  nonisolated(nonsending) private func write(
-    _ registerValue: RegisterValue, _ content: SmallContent?, _ request: ValueRequest,
+  /// `holder` is an owner that has staged the bytes, if this node has not.
+  nonisolated(nonsending) func write(
+    _ registerValue: RegisterValue, _ content: SmallContent?, _ request: ValueRequest, heldBy holder: Member? = nil,
     preparing prepare: (Cluster) async -> Void = { _ in }
   ) async throws(ExchangeError) -> WriteResult {
     // The terms also cause an owner that has no rules yet to fetch them.
@@ -236,7 +265,7 @@ struct ReplicatedValues: Sendable {
     let isPlain = terms == VersioningOptions() && !request.changesHistory(local.versionRules())
     let order = Writes.Command(
       key: request.key, registerValue: registerValue, content: content, preconditions: request.preconditions,
-      change: isPlain ? nil : .write(terms))
+      change: isPlain ? nil : .write(terms), holder: holder)
     switch await writes.decide(order, preparing: prepare) {
     case .done(let existed): return WriteResult(existed: existed)
     case .versioned(let record, let isNew):

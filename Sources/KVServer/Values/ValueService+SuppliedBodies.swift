@@ -118,17 +118,3 @@ final class SuspectVerifier: Sendable {
     }
   }
 }
-
-extension LocalValues {
-  /// Calls `use` with a body that consists of the verified bytes of a file that this node has just received into
-  /// `staging/`.
-  func withBody<Outcome>(
-    of file: Handoff<StoredValue>, about subject: String,
-    _ use: (inout RequestBody) async throws(ExchangeError) -> Outcome
-  ) async throws(ExchangeError) -> Outcome {
-    let bytes = VerifiedBytes(of: file.take(), about: "\(subject): what was received", store)
-    return try await bytes.closeAfter { () async throws(ExchangeError) in
-      try await RequestBody.supplied(by: bytes.next, to: use)
-    }
-  }
-}

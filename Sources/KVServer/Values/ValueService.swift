@@ -212,6 +212,8 @@ final class ValueService: Sendable {
       case .versioned: return try await replicated.serve(request, cluster, &body)
       case .shared(let received): return .done(try await replicated.finishPut(request, received, telling: body))
       }
+    case .peer(let owner, let others) where replicated.coordinates(request, for: [owner] + others, cluster):
+      return try await replicated.serve(request, cluster, &body)
     case .peer(let owner, let others):
       let owners = relay.peers.health.order([owner] + others, tryingFor: request.speedMeasure)
       let (first, others) = (owners[0], Array(owners.dropFirst()))

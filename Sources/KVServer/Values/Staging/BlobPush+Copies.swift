@@ -80,7 +80,7 @@ extension BlobPush {
           return nil
         }
         // A copy in progress cannot be cancelled, and the owner keeps the result, so it must be discarded now.
-        if state.withLock({ $0.isDiscarded }) { await discard(request, from: peer) }
+        if isDiscarded { await discard(request, from: peer) }
         return peer
       }
     }
@@ -94,7 +94,7 @@ extension BlobPush {
   ) async -> Bool {
     let link = link(to: peer, request)
     do throws(ExchangeError) {
-      var connection = try await ask(peer, request)
+      var connection = try await ask(request, over: link)
       connection.useIdleTimeout()
       connection.answerTimeout = nil
       try await send(&connection)

@@ -1,147 +1,172 @@
+import KVCluster
 import KVCore
 import KVDialect
 import KVHTTP
 import KVLinux
 import KVReplica
 import KVWire
+import Synchronization
 
-/// Streams a client's bytes to the other owners that have agreed to receive them.
-struct BlobTransfer {
-  /// An owner that receives the bytes, with its stream and the meter that times it.
-  struct Receiver {
-    let offer: SlowPeers.UploadReservation
-    let meter: WaitMeter
-    let sink: BodyBroadcaster.Sink
-  }
+/// Streams a client's bytes to all owners of their key, including the disks of this host.
+///
+/// The request's task reads the client, and a `BlobSender` task serves each owner. They share an `UploadState`, which
+/// makes the decisions. None of these tasks touches a disk, so the upload outlives the failure of any one of them.
+final class BlobTransfer: Sendable {
+  /// The interval at which timeouts, the owners' health and the layout are checked.
+  static let reviewInterval = Duration.milliseconds(250)
 
-  /// How long a stalled owner may delay the others.
-  private static let lagMax = SlowPeers.stragglerWaitMin
-
-  private let push: BlobPush
-  private let request: ValueRequest
-  private let receivers: [Receiver]
-  private var chain: Chain
-  private let began = Instant.now
-
-  /// Prepares the transfer, and sends each `chained` owner its position in the chain.
-  init(
-    _ push: BlobPush, _ request: ValueRequest, to owners: [(SlowPeers.UploadReservation, Handoff<PeerConnection>)],
-    _ chained: [Peer]
-  ) async {
-    let chained = chained.filter { peer in owners.contains { $0.0.peer == peer } }
-    var receivers: [Receiver] = []
-    for (offer, connection) in owners {
-      let stream = connection.take().release()
-      // The owner may read slowly, and a closed TCP window also counts toward this timeout.
-      stream.setAcknowledgementTimeout(stream.idleTimeout)
-      let place = chained.firstIndex(of: offer.peer)
-      if let place, place > 0 {
-        let sources = chained[..<place].reversed().map(\.name) + [push.cluster.topology.nodeName]
-        // If the connection has failed, the `BodyBroadcaster` detects it later.
-        try? await stream.send(ChainCommand.follow(sources).chunk)
-      }
-      let meter = push.peers.slow.meter(.upload, of: offer.peer)
-      let sink = BodyBroadcaster.Sink(
-        stream, pipes: push.pipes, meter: meter, joinsLate: place != nil, holdMax: offer.toleratedDelay)
-      // A slow owner is waited for last, so that it is charged only with the delay that it alone causes.
-      let isHealthy = push.peers.health.state(of: offer.peer) == .healthy
-      receivers.insert(Receiver(offer: offer, meter: meter, sink: sink), at: isHealthy ? 0 : receivers.count)
-    }
-    (self.push, self.request, self.receivers) = (push, request, receivers)
-    chain = Chain(chained.compactMap { peer in receivers.first { $0.offer.peer == peer } }, push.peers)
-  }
-
-  /// Copies the client's value to the receivers and, through `store`, to this node's disk. `pace` is called with the
-  /// byte count so far, as in `BodyBroadcaster`. `digests` is called after the last byte, and returns the digests that
-  /// the receivers are to store.
-  mutating func run(
-    _ body: inout BodyReader, from stream: inout Stream, store: (RawSpan) -> Failure?, pace: (Int) async -> Void,
-    digests: (BodyReader) async -> String?
-  ) async throws(ExchangeError) {
+  struct Shared {
+    var upload: UploadState
+    /// The senders, in the order of `upload.receivers`.
+    var senders: [BlobSender] = []
+    var spaces: [Int: DiskSpaceReport] = [:]
+    /// The chain as it was formed, and the completion times of its owners.
+    var chain: (links: [Int], times: ChainCompletionTimes)?
+    var checksum: ValueChecksum?
     var failure: Failure?
-    var fan = BodyBroadcaster(
-      to: receivers.map(\.sink), pipes: push.pipes, framesChunks: PeerProtocol.bodyFraming(request) == .chunked,
-      sinkCountMin: min(push.countMin, receivers.count), lagMax: Self.lagMax)
-    if case .length(let byteCount) = request.body { fan.bodyBytes = byteCount }
-    do throws(BodyBroadcaster.Failure) {
-      let byteCount = try await fan.run(&body, from: &stream) { bytes in
-        failure = store(bytes)
-        return failure == nil
-      } pace: {
-        chain.review(at: $0)
-        await pace($0)
-      }
-      chain.end(at: byteCount)
-      try await fan.end(after: byteCount, trailers: await digests(body).map { [ValueFields.digestName: $0] } ?? [:])
-    } catch {
-      switch error {
-      case .source(let error): throw ExchangeError(error, receiving: request.subject)
-      case .stopped: throw .refused(failure ?? Failure(.storeFailed, "\(request.subject): the store takes no more"))
-      case .tooFew:
-        let taking = receivers.filter { !$0.sink.isDropped }.map(\.offer.peer)
-        let missing = push.owners.filter { !taking.contains($0) }.map(\.name).sorted().joined(separator: ", ")
-        throw .refused(
-          Failure(
-            .unavailable, "\(request.subject): too few of its owners take the value (not \(missing)); nothing was done",
-            outcome: WriteOutcome.none))
-      }
+    var isOver = false
+  }
+
+  let push: BlobPush
+  let request: ValueRequest
+  let shared: Mutex<Shared>
+  /// Signalled when the request's task may be able to continue.
+  let progress = Event()
+  /// Ends the wait for the client if the upload fails.
+  let clientInterrupter = Interrupter()
+  let began = Instant.now
+  /// The thread of the request's task. The senders share it, so that the bytes stay in one processor's cache.
+  private let executor = IOExecutor.current
+  private let ended = Interrupter()
+
+  /// Offers the blob to the owners. The caller must call `close` in the end.
+  init(_ push: BlobPush, _ request: ValueRequest, _ view: View) {
+    (self.push, self.request) = (push, request)
+    shared = Mutex(Shared(upload: UploadState(view)))
+    adoptOwners()
+    spawn { [self] in
+      while await IOExecutor.current.wait(until: .after(Self.reviewInterval * 2), by: ended) == .timedOut { review() }
     }
   }
 
-  /// Waits until enough receivers confirm that they have staged all `byteCount` bytes, and records their speeds.
-  func finish(byteCount: Int) async {
-    let ends = chain.links.first.map { ChainCompletionTimes(first: $0.meter) }
-    var answers = OwnerResponses<Bool>(push.peers.slow, push.backgroundTasks, since: began)
-    let longestWait = receivers.map(\.meter.total).max() ?? .zero
-    // On a busy link, many bytes are still in socket buffers, and in a chain they must pass through several.
-    let timeout = min(
-      max(Self.lagMax, Instant.now.since(began) / 2), max(Self.lagMax, push.cluster.limits.connectTimeout))
-    for receiver in receivers {
-      let (offer, meter) = (receiver.offer, receiver.meter)
-      guard !receiver.sink.isDropped else {
-        offer.noteLeftOut()
-        continue
-      }
-      // An owner that was limited by another owner's pace has not shown its own speed.
-      let place = chain.links.firstIndex { $0.sink === receiver.sink }
-      let isFollower = place ?? 0 > 0
-      let isHeldBack = isFollower || longestWait - meter.total > WaitMeter.waitPerSample
-      let stream = Handoff(receiver.sink.release())
-      answers.ask(offer.peer) { [link = push.link(to: offer.peer, request), request, slow = push.peers.slow] in
-        let began = Instant.now
-        var isStored = false
-        do throws(PeerError) {
-          isStored = try await Self.isStored(request.key, stream.take(), link, within: timeout)
-        } catch {
-          // A follower may only be waiting for its source.
-          if !isFollower || error.kind != .silent { link.count(error.kind) }
-        }
-        meter.recordWait(since: began)
-        if !isStored { offer.noteLeftOut() }
-        if isStored || place == 0, !isHeldBack { meter.finish() }
-        if let place, let lag = ends?.lag(at: place, isStored: isStored) {
-          slow.note(.upload, of: offer.peer, waited: lag, byteCount: byteCount)
-        }
-        return isStored
-      }
-    }
-    _ = await answers.gather { $0.count { $0 } >= push.countMin }
+  /// Ends the transfer. Owners that have been sent all bytes may still store them.
+  func close() {
+    shared.withLock { $0.isOver = true }
+    change { $0.close() }
+    ended.interrupt()
   }
 
-  /// Returns whether the owner confirms that it has staged the blob. An owner that does not confirm in time is still
-  /// asked to accept the value, and then reports what it lacks.
-  private static func isStored(_ key: Key, _ stream: consuming Stream, _ link: PeerLink, within timeout: Duration)
-    async throws(PeerError) -> Bool
-  {
-    var connection = PeerConnection(
-      stream, isReused: true, acknowledgementTimeout: link.limits.connectTimeout, signing: nil)
-    connection.useIdleTimeout()
-    connection.answerTimeout = timeout
-    let head = try await connection.receiveHead()
-    guard case .stored = try await connection.response(head, to: ValueRequest(.put, key), link.peer) else {
-      return false
+  var isOver: Bool { shared.withLock { $0.isOver } }
+  var checksum: ValueChecksum? { shared.withLock { $0.checksum } }
+  var senders: [BlobSender] { shared.withLock { $0.senders } }
+
+  func read<Value: Sendable>(_ read: (UploadState) -> Value) -> Value { shared.withLock { read($0.upload) } }
+
+  /// Changes the state. If that concerns the other tasks, they are woken.
+  func change(_ edit: (inout UploadState) -> Void) {
+    let (senders, isDissolved) = shared.withLock { shared in
+      let hadChain = !shared.upload.chain.isEmpty
+      edit(&shared.upload)
+      return (shared.senders, hadChain && shared.upload.chain.isEmpty ? shared.chain?.links : nil)
     }
-    link.release(connection)
-    return true
+    for index in isDissolved ?? [] { senders[index].meter.holdReports(false) }
+    for sender in senders { sender.wake() }
+    progress.signal()
+  }
+
+  // MARK: Supervision
+
+  /// Applies the rules that depend on time, on the owners' health and on the layout.
+  func review() {
+    adoptOwners()
+    let (peers, limits, now) = (push.peers, push.cluster.limits, Instant.now)
+    let (senders, links) = shared.withLock { ($0.senders, $0.upload.chain) }
+    let health = senders.map { peers.health.state(of: $0.peer) }
+    change { upload in
+      guard upload.receivers.count == health.count else { return }
+      upload.review(health: health, limits, at: now) {
+        peers.slow.isMuchSlower(.upload, $0, beside: links.map { senders[$0].peer })
+      }
+    }
+    let hasFailed = shared.withLock {
+      $0.failure = $0.failure ?? $0.upload.failure(about: request.subject, grace: limits.connectTimeout * 2, at: now)
+      return $0.failure != nil
+    }
+    guard hasFailed else { return }
+    clientInterrupter.interrupt()
+    progress.signal()
+  }
+
+  /// Starts a sender for each voter of the key that has none yet.
+  private func adoptOwners() {
+    let topology = push.cluster.topology
+    guard let view = topology.layout?.view(of: request.key.slot) else { return }
+    let voters = view.voters.compactMap { member in topology.peer(of: member).map { (peer: $0, member: member) } }
+    let isAllLocal = voters.allSatisfy { push.peers.isLocal($0.peer) }
+    let added: [BlobSender] = shared.withLock { shared in
+      if shared.isOver { return [] }
+      let indices = shared.upload.adopt(view, voters.map { ($0.peer.name, $0.member) }, at: .now)
+      let peers = voters.map(\.peer).filter { peer in !shared.senders.contains { $0.peer.name == peer.name } }
+      shared.senders += zip(indices, peers).map { BlobSender($1, index: $0, meter(of: $1, isAllLocal: isAllLocal)) }
+      return Array(shared.senders[indices])
+    }
+    for sender in added {
+      push.noteOffer(to: sender.peer)
+      spawn { [self] in await sender.run(for: self) }
+    }
+  }
+
+  private func spawn(_ job: @escaping BackgroundTasks.Job) {
+    let isStarted = push.backgroundTasks.spawn { [executor] in
+      await withTaskExecutorPreference(executor) { await job() }
+    }
+    guard !isStarted else { return }
+    let failure = Failure(.unavailable, "\(request.subject): the node is stopping; nothing was done")
+    shared.withLock { $0.failure = failure.withNothingWritten }
+  }
+
+  // MARK: The senders' side
+
+  /// Returns whether an owner's release can follow other owners and report its progress.
+  func canFollow(_ peer: Peer) -> Bool { push.peers.isLocal(peer) || push.peers.watch.has(.longTransfers, peer) }
+
+  /// Returns the reservation for an offer to an owner, or nil if no offer should be made now. An owner that is slow or
+  /// silent gets a second offer only if the upload needs it.
+  func reserve(for index: Int, _ peer: Peer, isFirst: Bool) -> SlowPeers.UploadReservation? {
+    let (isVoter, isNeeded, isAtStart) = read {
+      ($0.receivers[index].member != nil, $0.lacksQuorum, $0.window.start == 0)
+    }
+    let isWanted = isNeeded || isFirst || [.healthy, .failing].contains(push.peers.health.state(of: peer))
+    let isPossible = isVoter && (isAtStart || canFollow(peer))
+    let offer = isPossible && isWanted ? push.peers.slow.reserveUpload(to: peer, isNeeded: isNeeded) : nil
+    if isFirst { change { $0.receivers[index].phase = offer != nil ? .offered : isPossible ? .spared : .out } }
+    return offer
+  }
+
+  /// Returns the request that asks an owner to stage the blob. The owner must have space for the bytes so far.
+  func stagingRequest(isChained: Bool) -> ValueRequest {
+    var (request, staging) = (request, BlobRequest.Staging())
+    (staging.hasDigestTrailer, staging.isChained) = (!request.options.wantedDigests.isEmpty, isChained)
+    request.options.peerOperation = .blob(BlobRequest(.stage(staging), push.blob))
+    if request.valueBytes == nil, case let byteCount = read({ $0.window.end }), byteCount > 0 {
+      request.options.requiredFreeBytes = max(byteCount, request.options.requiredFreeBytes ?? 0)
+    }
+    return request
+  }
+
+  func noteSpace(_ space: DiskSpaceReport?, of index: Int) { shared.withLock { $0.spaces[index] = space } }
+
+  /// Records that an owner has accepted an offer. Returns false if the transfer has ended meanwhile.
+  func join(_ index: Int, canFollow: Bool) -> Bool {
+    change { $0.join(index, canFollow: canFollow, at: .now) }
+    return !isOver
+  }
+
+  func nextStep(for index: Int) -> UploadState.Step { shared.withLock { $0.upload.nextStep(for: index, at: .now) } }
+
+  /// Records an owner's progress, which concerns only the request's task.
+  func advance(_ record: (inout UploadState) -> Void) {
+    shared.withLock { record(&$0.upload) }
+    progress.signal()
   }
 }

@@ -6,11 +6,14 @@ import KVReplica
 import KVStore
 import KVWire
 
-/// The receiving side of a `Chain`. It fetches a blob from the preceding owner until the blob ends or the sender's body
-/// supplies the rest. If that owner drops out, it continues at the owner before that.
+/// The receiving side of a streamed upload. The follower fetches a blob from the owners that the coordinator names,
+/// until the blob ends or the coordinator's own body supplies the rest.
 ///
 /// No source is trusted: an owner accepts a blob only if it has the sender's checksum.
 struct ChainFollower {
+  /// A follower reports its progress before each wait, and after this many bytes at the latest.
+  private static var unreportedBytesMax: Int { Geometry.chainedBytesMin }
+
   private let request: ValueRequest
   private let id: BlobID
   private let blob: GrowingBlob
@@ -21,6 +24,8 @@ struct ChainFollower {
   /// The blob offset at which the body's own bytes begin; nil until the last command has arrived.
   private var end: Int?
   private var isDissolved = false
+  /// The number of bytes that were last reported; nil if the coordinator has not asked for reports.
+  private var reportedByteCount: Int?
   private var line: [UInt8] = []
 
   init(_ request: ValueRequest, _ id: BlobID, _ blob: GrowingBlob, _ peers: PeerClient, _ cluster: Cluster) {
@@ -29,14 +34,21 @@ struct ChainFollower {
 
   /// Fills `value` from the sources, up to the offset at which the request body continues.
   mutating func run(into value: inout StagedValue, _ body: inout RequestBody) async throws(ExchangeError) {
-    while try !readCommands(&body), sources.isEmpty { try await wait(for: &body) }
     var isWhole = false
+    try readCommands(&body)
     while !isWhole, value.byteCount < end ?? .max {
-      guard let name = sources.first else { throw noSourceError }
-      isWhole = try await fetch(from: name, into: &value, &body)
-      sources = sources.drop { $0 == name }
+      if let name = sources.first {
+        isWhole = try await fetch(from: name, into: &value, &body)
+        sources = sources.drop { $0 == name }
+        await report(value.byteCount, body)
+      } else {
+        // The bytes so far must be kept, because the coordinator may have released them already.
+        guard end == nil else { throw noSourceError }
+        try await wait(for: &body)
+      }
       try readCommands(&body)
     }
+    if isWhole { blob.end(isComplete: true) }
     while try !readCommands(&body) { try await wait(for: &body) }
     // The source may have sent bytes that the body has too.
     var excessBytes = value.byteCount - (end ?? 0)
@@ -68,6 +80,7 @@ struct ChainFollower {
       let isWhole = line.last == HTTPByte.lineFeed
       guard isWhole || count == 0 || line.count > ChainCommand.lineBytesMax else { continue }
       switch isWhole ? ChainCommand(line: exchange(&line, with: []).dropLast()) : nil {
+      case .report?: reportedByteCount = 0
       case .follow(let names)?: sources = names[...]
       case .receive(let offset)?: (end, sources, isDissolved) = (offset, sources.suffix(1), true)
       case .end(let byteCount)?: end = byteCount
@@ -86,27 +99,40 @@ struct ChainFollower {
     let link = PeerLink(peers: peers, peer: peer, limits: cluster.limits, subject: request.subject, isBackground: true)
     var byteCount = value.byteCount
     let asked = ValueRequest(.follow(from: byteCount), blob: id, of: request.key)
-    guard let fetch = try? await BlobFetch(asked, over: link, cluster, within: stallMax) else { return false }
+    // No command can be read during this wait, so a source that hangs must not prolong it.
+    let timeout = reportedByteCount != nil ? RelayAttempts.stallMax : stallMax
+    guard let fetch = try? await BlobFetch(asked, over: link, cluster, within: timeout) else { return false }
     return try await fetch.run(into: &value) { () throws(ExchangeError) in
       try readCommands(&body)
-      return !isDissolved || sources.first == name && byteCount < end ?? 0
+      return sources.first == name && (!isDissolved || byteCount < end ?? 0)
     } wait: {
-      await wait(for: $0, or: body.stream)
+      await report(byteCount, body)
+      return await wait(for: $0, or: body.stream, at: byteCount)
     } moved: {
       byteCount += $0
-      await blob.grow(to: byteCount)
+      blob.grow(to: byteCount)
+      if byteCount - (reportedByteCount ?? 0) >= Self.unreportedBytesMax { await report(byteCount, body) }
     }
+  }
+
+  /// Reports the progress if the coordinator wants to know it. A failure shows when the next command is read.
+  private mutating func report(_ byteCount: Int, _ body: borrowing RequestBody) async {
+    guard let reported = reportedByteCount, byteCount > reported, end == nil else { return }
+    reportedByteCount = byteCount
+    try? await body.sendInterim(ChainCommand.reportHead(byteCount: byteCount).encoded())
   }
 
   /// How long the current source may be silent although it has the bytes; nil (no limit) for the last source.
   private var stallMax: Duration? { sources.count > 1 ? RelayAttempts.stallMax : nil }
 
-  /// Waits for bytes from the source or a command from the sender. Returns false if the source should be abandoned.
-  private func wait(for source: borrowing Stream, or orders: borrowing Stream) async -> Bool {
-    let deadline = stallMax.map { Instant.after($0) }
-    guard end == nil else { return (try? await source.wait(.readable, until: deadline, urgency: .bulk)) != nil }
-    // The first owner may be waiting for the client. The sender notices if it hangs.
-    return (try? await source.waitReadable(or: orders, until: sources.count > 2 ? deadline : nil, urgency: .bulk))
-      != nil
+  /// Waits for bytes from the source or a command from the coordinator. Returns false to abandon the source.
+  private func wait(for source: borrowing Stream, or commands: borrowing Stream, at byteCount: Int) async -> Bool {
+    guard let end else {
+      // The source may be waiting for the client. The coordinator notices if it hangs.
+      return (try? await source.waitReadable(or: commands, urgency: .bulk)) != nil
+    }
+    // After the last byte, the end of the response only makes the connection reusable.
+    let timeout = byteCount < end ? stallMax : RelayAttempts.stallMax
+    return (try? await source.wait(.readable, until: timeout.map { .after($0) }, urgency: .bulk)) != nil
   }
 }

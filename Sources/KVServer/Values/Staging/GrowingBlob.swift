@@ -5,39 +5,25 @@ import KVReplica
 import KVWire
 import Synchronization
 
-/// A staged blob whose bytes are still arriving. The next owner of a chain reads them from its file.
+/// A staged blob whose bytes are still arriving. Owners that follow this one read them from its file.
 final class GrowingBlob: Sendable {
   private enum Phase { case growing, complete, abandoned }
 
   private struct State {
     var byteCount = 0
     var phase = Phase.growing
-    var reader: (offset: Int, movedAt: Instant)?
   }
-
-  /// How far the writer may run ahead of a reader, which would otherwise finish long after the other owners. With a
-  /// much smaller limit, the sender would blame this owner for a slow reader before it has dissolved the chain.
-  private static let leadBytesMax = 32 << 20
-  /// How long each piece waits for a lagging reader. The sender must see a slow chain, not a silent owner.
-  private static let pieceWaitMax = Duration.milliseconds(100)
-  /// The writer does not wait for a reader that has read nothing for this long.
-  private static let stallMax = Duration.milliseconds(500)
 
   private let shared: SharedFile
   private let state = Mutex(State())
   private let growthEvent = Event()
-  private let readEvent = Event()
 
   fileprivate init(_ file: SharedFile) { shared = file }
 
-  /// Publishes the file's current length, and waits briefly if the reader is far behind.
-  nonisolated(nonsending) func grow(to byteCount: Int) async {
+  /// Publishes the file's current length.
+  func grow(to byteCount: Int) {
     state.withLock { $0.byteCount = byteCount }
     growthEvent.signal()
-    _ = await readEvent.wait(until: .after(Self.pieceWaitMax)) {
-      guard let reader = state.withLock({ $0.reader }) else { return true }
-      return byteCount - reader.offset <= Self.leadBytesMax || Instant.now.since(reader.movedAt) > Self.stallMax
-    }
   }
 
   /// Marks the blob as complete or abandoned. Only the first call has an effect.
@@ -50,7 +36,6 @@ final class GrowingBlob: Sendable {
   /// threads.
   func send(from start: Int, to stream: borrowing Stream) async throws(ExchangeError) -> Int {
     var offset = start
-    defer { state.withLock { $0.reader = nil } }
     while true {
       let hasNews = await growthEvent.wait(until: .after(stream.idleTimeout)) {
         state.withLock { $0.byteCount > offset || $0.phase != .growing }
@@ -78,10 +63,7 @@ final class GrowingBlob: Sendable {
       switch try stream.sendNow(shared.file, at: &offset, bytesMax: end - offset) {
       case .end: return
       case .wouldBlock: try await stream.wait(.writable, urgency: .bulk)
-      case .moved(let count):
-        state.withLock { [offset] in $0.reader = (offset, .now) }
-        readEvent.signal()
-        await turn.moved(count)
+      case .moved(let count): await turn.moved(count)
       }
     }
   }
@@ -100,5 +82,9 @@ final class GrowingBlobs: Sendable {
     return blob
   }
 
-  func remove(_ id: BlobID) { blobs.withLock { $0.removeValue(forKey: id) }?.end(isComplete: false) }
+  /// Removes a blob, unless a later attempt to stage it has taken its place.
+  func remove(_ blob: GrowingBlob, _ id: BlobID) {
+    blobs.withLock { if $0[id] === blob { $0[id] = nil } }
+    blob.end(isComplete: false)
+  }
 }

@@ -15,9 +15,11 @@ extension LocalValues {
     case .read, .verify: return try await answer(upload, request)
     case .follow(let offset): return try await answer(upload, request, from: offset)
     case .stage(let staging):
+      // The coordinator may own no copy, and only an owner knows what its file system can store.
+      if request.changesHistory(versionRules()) { try request.checkFitsVersions(in: store) }
       return try await stageValue(request) { () async throws(ExchangeError) in
         if staging.isChained { return try await receiveInChain(request, as: upload, peers, cluster, &body) }
-        return try await receiveToSeal(request, cluster.limits, as: upload, nil, &body)
+        return try await receiveToSeal(request, cluster.limits, as: upload, &body)
       }
     case .compose:
       let answer = try await stageValue(request) { () async throws(ExchangeError) in
@@ -48,8 +50,8 @@ extension LocalValues {
     let size = try checkHead(of: request, cluster.limits)
     var value = try await stage(request, 0)
     let blob = growingBlobs.add(blobID, in: value.sharedFile)
-    defer { growingBlobs.remove(blobID) }
-    try await body.sendContinue()
+    defer { growingBlobs.remove(blob, blobID) }
+    try await body.sendContinue(with: request.valueBytes == nil ? space?.fields : nil)
     var follower = ChainFollower(request, blobID, blob, peers, cluster)
     try await follower.run(into: &value, &body)
     let fields = try await receive(&value, request, size, &body, growing: blob)

@@ -9,25 +9,24 @@ struct OwnerResponses<Answer: Sendable> {
 
   private let slow: SlowPeers
   private let backgroundTasks: BackgroundTasks
-  private let began: Instant
+  private let began = Instant.now
   private let mailbox = Mailbox<(name: String, answer: Answer)>()
   private var awaited: [(name: String, extraPatience: Duration)] = []
 
-  init(_ slow: SlowPeers, _ backgroundTasks: BackgroundTasks, since began: Instant = .now) {
-    (self.slow, self.backgroundTasks, self.began) = (slow, backgroundTasks, began)
+  init(_ slow: SlowPeers, _ backgroundTasks: BackgroundTasks) {
+    (self.slow, self.backgroundTasks) = (slow, backgroundTasks)
   }
 
   /// Starts a request to an owner, unless too many background requests are in flight.
-  mutating func ask(_ peer: Peer, extraPatience: Duration = .zero, _ request: @escaping @Sendable () async -> Answer) {
+  mutating func ask(_ peer: Peer, _ request: @escaping @Sendable () async -> Answer) {
     let isTaken = backgroundTasks.submit(about: nil) { [mailbox] in mailbox.put((peer.name, await request())) }
-    if isTaken { awaited.append((peer.name, extraPatience)) }
+    if isTaken { awaited.append((peer.name, .zero)) }
   }
 
   /// Waits until `isEnough` holds and the extra time has passed, or all owners have responded, and returns the results.
   /// Each request has its own timeouts. `goesOn` is polled several times a second, and ends the wait by returning
   /// false.
-  mutating func gather(until isEnough: ([Answer]) -> Bool, while goesOn: () async -> Bool = { true }) async -> [Answer]
-  {
+  mutating func gather(until isEnough: ([Answer]) -> Bool, while goesOn: () async -> Bool) async -> [Answer] {
     var answers: [Answer] = []
     var enoughAt: Instant?
     while !awaited.isEmpty {

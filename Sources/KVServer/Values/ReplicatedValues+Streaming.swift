@@ -1,0 +1,115 @@
+import KVCluster
+import KVCore
+import KVLinux
+import KVReplica
+import KVStore
+import KVWire
+
+/// Coordinates a PUT whose bytes are streamed to several owners. The node that does so need not be one of them.
+extension ReplicatedValues {
+  /// Returns the key's voters if the request's bytes are to be streamed to them. Returns nil if the key has only one,
+  /// or if the value is composed or small enough to travel with the vote request.
+  func streamingView(of request: ValueRequest, _ cluster: Cluster) -> View? {
+    guard request.operation == .put, !request.options.isComposed, request.valueBytes ?? .max > SmallContent.bytesMax,
+      let view = cluster.topology.layout?.view(of: request.key.slot), view.voters.count > 1
+    else { return nil }
+    return view
+  }
+
+  /// Returns whether this node coordinates a PUT although it owns no copy. Otherwise it relays the request to an owner,
+  /// and the request fails if that owner does.
+  func coordinates(_ request: ValueRequest, for owners: [Peer], _ cluster: Cluster) -> Bool {
+    // Owners of earlier releases cannot form a chain unless the coordinator has a copy.
+    streamingView(of: request, cluster) != nil && cluster.topology.layout?.isReplicated == true
+      && !owners.contains { relay.peers.watch.lacks(.longTransfers, $0) }
+  }
+
+  /// Streams the value to the owners, and then asks them to vote on it.
+  func putStreamed(_ request: ValueRequest, as blob: BlobID, to view: View, _ body: inout RequestBody)
+    async throws(ExchangeError) -> FileOutcome
+  {
+    let size = ValueSizeCheck(of: request, limits: current.value.limits)
+    try mappingFailures { () throws(Failure) in try size.checkDeclaredSize() }
+    let push = push(as: blob, to: [])
+    let lease = StagingLease(blob, in: local.store)
+    var transfer: BlobTransfer?
+    defer { withExtendedLifetime(lease) { transfer?.close() } }
+    defer { body.reader.resume() }
+    do throws(ExchangeError) {
+      let (started, upload) = try await relay.lanes.runTransfer(request.valueBytes) { () async throws(ExchangeError) in
+        let started = BlobTransfer(push, request, view)
+        transfer = started
+        return (started, try await receive(by: started, size, &body))
+      }
+      guard body.reader.isPaused, let partBytes = upload.partBytes else {
+        return .done(try await decide(upload.value, upload.fields, by: started, telling: body))
+      }
+      let staged = StagedBlob(value: upload.value, holders: started.holders, lease: lease) { push.discard(request) }
+      return .outgrown(FirstFile(source: .staged(staged), byteCount: upload.value.valueBytes, partBytes: partBytes))
+    } catch {
+      // No round needs the bytes any more, unless the outcome is unknown. In that case a round may still be running,
+      // and `UploadSweeper` removes them later.
+      if case .refused(let failure) = error, failure.outcome == .unknown { throw error }
+      push.discard(request)
+      throw error
+    }
+  }
+
+  /// Receives the value, or as much of it as fits into one file, and waits until the owners have staged it.
+  private func receive(by transfer: BlobTransfer, _ size: ValueSizeCheck, _ body: inout RequestBody)
+    async throws(ExchangeError) -> (value: RegisterValue, fields: ValueFields, partBytes: Int?)
+  {
+    let request = transfer.request
+    try await transfer.start()
+    let partBytes = body.limitToOneFile(in: transfer.quorumSpace)
+    let (byteCount, checksum, fields) = try await transfer.receive(&body, size, windows, local.digestThreads)
+    let value = RegisterValue(
+      blob: transfer.push.blob, kind: .value, valueBytes: byteCount,
+      committedAtNanoseconds: request.options.storedAtNanoseconds ?? local.store.clock.nanoseconds, checksum: checksum,
+      request: request.token)
+    try await awaitCopies(of: transfer, telling: body)
+    return (value, fields, partBytes)
+  }
+
+  private func awaitCopies(of transfer: BlobTransfer, telling body: borrowing RequestBody) async throws(ExchangeError) {
+    var progress = InterimProgress(every: current.value.limits.idleTimeout / 3)
+    try await transfer.awaitCopies {
+      // The value is stored even if the client has disconnected, as with any other PUT.
+      if transfer.request.relayMark != nil { try? await progress.reportIfDue(body) }
+    }
+  }
+
+  private func decide(
+    _ value: RegisterValue, _ fields: ValueFields, by transfer: BlobTransfer, telling body: borrowing RequestBody
+  ) async throws(ExchangeError) -> Answer {
+    let (request, topology) = (transfer.request, current.value.topology)
+    let bytes = value.valueBytes <= SmallContent.bytesMax ? transfer.read(\.window.allBytes) : nil
+    let holder = transfer.holders.lazy.compactMap { peer in
+      topology.layout?.view(of: request.key.slot).voters.first { topology.peer(of: $0) == peer }
+    }.first
+    var view = transfer.read(\.view)
+    let content = bytes.map { SmallContent(bytes: $0, fields: fields) }
+    let written = try await write(value, content, request, heldBy: holder) { cluster in
+      // Owners that the key has gained since then get the bytes now, because a fetch during the round would delay it.
+      guard let next = cluster.topology.layout?.view(of: request.key.slot), next != exchange(&view, with: next) else {
+        return
+      }
+      try? await awaitCopies(of: transfer, telling: body)
+    }
+    if !written.isNew { transfer.push.discard(request) }
+    return written.answer(to: request, ReceivedValue(registerValue: value, digests: fields.digests))
+  }
+}
+
+/// Makes the owners keep a staged blob for as long as this object lives. Their `UploadSweeper` asks for such leases.
+final class StagingLease: Sendable {
+  private let blob: BlobID
+  private let staging: StagingArea
+
+  init(_ blob: BlobID, in store: Store) {
+    (self.blob, staging) = (blob, store.staging)
+    staging.begin(blob)
+  }
+
+  deinit { staging.end(blob) }
+}
