@@ -1,6 +1,6 @@
 import Testing
 
-@testable import KVWire
+@testable import KVServer
 
 struct ReceiverLagTests {
   private static let lagMax = Duration.seconds(2)

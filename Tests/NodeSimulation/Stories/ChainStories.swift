@@ -6,6 +6,8 @@ extension Story {
   static let ofChains = [
     Story("chain", with: [.readme]) { try await $0.storeAlongChain() },
     Story("broken-chain", with: [.readme]) { try await $0.killFirstOfChain() },
+    Story("relayed-chain", relayCount: 1) { try await $0.storeAlongChain(through: 3) },
+    Story("broken-relayed-chain", relayCount: 1) { try await $0.killFirstOfChain(through: 3, among: 0...2) },
     Story("crawling-chain") { try await $0.storeOverSlowLinks() },
     Story("slow-follower") { try await $0.storeBesideSlowDisk() },
   ]
@@ -15,19 +17,24 @@ extension NodeWorld {
   private static let chainedKey = "chained"
   private static let chainedBytes = Array((1...60).map { Values.bytes(of: 2 * $0) }.joined())
 
-  fileprivate func storeAlongChain() async throws {
-    try await storeChained(copyCount: 3)
+  fileprivate func storeAlongChain(through host: Int = 0) async throws {
+    try await storeChained(copyCount: 3, through: host)
     guard hosts.allSatisfy({ sentShare(of: $0) < 1.2 }) else { throw Violation("a host sends a value twice") }
   }
 
-  fileprivate func killFirstOfChain() async throws {
-    let findFirst = { self.hosts[1...2].first { self.sentShare(of: $0) > 0.5 } }
-    try await storeChained(copyCount: 2) {
+  /// The first owner of the chain is the one that has sent the most.
+  fileprivate func killFirstOfChain(through host: Int = 0, among owners: ClosedRange<Int> = 1...2) async throws {
+    let findFirst = {
+      self.hosts[owners].filter { self.sentShare(of: $0) > 0.5 }.max { self.sentShare(of: $0) < self.sentShare(of: $1) }
+    }
+    var first: SimulatedHost?
+    try await storeChained(copyCount: 2, through: host) {
       try await reach("an owner has passed half on", pauseSeconds: 0.001) { findFirst() != nil }
       try reach("it is not done", if: sentShare(of: required(findFirst())) < 1)
-      findFirst()?.kill()
+      first = findFirst()
+      first?.kill()
     }
-    try await findFirst()?.start()
+    try await first?.start()
   }
 
   fileprivate func storeOverSlowLinks() async throws {
@@ -55,9 +62,11 @@ extension NodeWorld {
     Double(network.traffic(of: host.index).sentBytes) / Double(Self.chainedBytes.count)
   }
 
-  private func storeChained(copyCount count: Int, meanwhile: () async throws -> Void = {}) async throws {
+  private func storeChained(copyCount count: Int, through host: Int = 0, meanwhile: () async throws -> Void = {})
+    async throws
+  {
     await calmNetwork()
-    async let reply = client.asRoot.send("PUT", Self.chainedKey, [], Self.chainedBytes, to: 0)
+    async let reply = client.asRoot.send("PUT", Self.chainedKey, [], Self.chainedBytes, to: host)
     try await meanwhile()
     guard await reply.outcome == .done else { throw Violation("a chained PUT fails") }
     network.slowDown(nil)
@@ -65,7 +74,7 @@ extension NodeWorld {
     for host in hosts where network.traffic(of: host.index).receivedBytes > Self.chainedBytes.count * 14 / 10 {
       throw Violation("\(host.name) has received a value again")
     }
-    try await ask("DELETE", Self.chainedKey)
+    try await ask("DELETE", Self.chainedKey, at: host)
   }
 
   /// Waits until late messages are forgotten, and counts the traffic from then on.

@@ -18,6 +18,9 @@ extension Story {
     Story("upload-own-directory-fails", .upload(through: 0, [(.failingDisk, 0), (.kill, 1)])),
     Story("upload-own-directory-hangs", .upload(through: 0, [(.hangingDisk, 0)])),
     Story("upload-through-relay", .upload(through: relayHost, [(.kill, 0), (.kill, 1), (.kill, 2)])),
+    Story(
+      "upload-beside-moves", with: [.readme],
+      .upload(through: relayHost, [(.removedDisk, 0), (.removedDisk, 1), (.removedDisk, 2), (.kill, 0)])),
   ]
 
   private static let ofUploadDialects = SlowTransfer.Dialect.ofUploads.map { Story(.upload, $0) }
