@@ -15,6 +15,8 @@ package final class PeerClient: Sendable {
   package let slow: SlowPeers
   /// Returns the `MemberName` of the disk that sends the requests.
   private let ownName: @Sendable () -> String
+  /// Returns the host's current topology, for transfers that outlast the snapshot with which they began.
+  package let topology: @Sendable () -> Topology?
   package let names: PeerAddressResolver
   package let metrics: Metrics
   /// Returns the cluster secret with which requests are signed, or nil if there is none.
@@ -40,13 +42,13 @@ package final class PeerClient: Sendable {
     secret: @escaping @Sendable () -> ClusterSecret? = { nil },
     tls: @escaping @Sendable () -> TLSContext? = { nil }, dial: @escaping Dialer = Stream.connect,
     ownName: @escaping @Sendable () -> String = { "" }, localHandlers: @escaping LocalCalls.Handlers = { _ in nil },
-    beside host: PeerClient? = nil
+    topology: @escaping @Sendable () -> Topology? = { nil }, beside host: PeerClient? = nil
   ) {
     (pool, local, slow, self.ownName) = (
       host?.pool ?? PeerPool(), host?.local ?? LocalPort(), host?.slow ?? SlowPeers(), ownName
     )
     calls = host?.calls ?? LocalCalls(backgroundTasks, handlers: localHandlers)
-    (self.secret, self.tls, self.dial) = (secret, tls, dial)
+    (self.secret, self.tls, self.dial, self.topology) = (secret, tls, dial, topology)
     self.watch = watch
     self.names = names
     self.metrics = metrics
@@ -61,8 +63,7 @@ package final class PeerClient: Sendable {
   package func forDisk(_ name: @escaping @Sendable () -> String, backgroundTasks: BackgroundTasks) -> PeerClient {
     PeerClient(
       watch: watch, names: names, metrics: metrics, backgroundTasks: backgroundTasks, secret: secret, tls: tls,
-      dial: dial,
-      ownName: name, beside: self)
+      dial: dial, ownName: name, topology: topology, beside: self)
   }
 
   package var health: PeerHealth { PeerHealth(watch: watch, slow: slow, ownName: ownName) }

@@ -59,7 +59,8 @@ struct NodeParts: Sendable {
       watch: PeerWatch(logger: logger), names: PeerAddressResolver(threads: executors.externalCalls), metrics: metrics,
       backgroundTasks: Self.makeBackgroundTasks(executors, current),
       secret: { current.value.configuration.cluster.secret }, tls: { certificate.peerContext }, dial: dial,
-      ownName: { current.value.configuration.nodeName }, localHandlers: { disks[$0]?.peerRequests })
+      ownName: { current.value.configuration.nodeName }, localHandlers: { disks[$0]?.peerRequests },
+      topology: { current.value.topology })
     replica = try Replica(store, current, stranded, joining, peers, metrics, executors, logger)
     access = AccessControl(settings: replica.settings)
     lastCheck = LastCheck(stateDirectory: stateDirectory, storeCreatedAtSeconds: store.dataDirectory.createdAtSeconds)

@@ -58,13 +58,13 @@ extension Relay {
       }
       // All bytes that were read from the source have been sent to the sink.
       offsets = offsets.upperBound - body.announcedBytes..<offsets.upperBound
-      if failure != nil { rest.noteFailure(of: link.peer, at: offsets.lowerBound) }
-      guard let next = await rest.next(offsets, crawler: failure == nil ? link.peer : nil) else {
+      guard let next = await rest.next(offsets, after: link.peer, isCrawling: failure == nil) else {
         if let failure { throw failure }
         mayLeave = false
         continue
       }
       connection = next.connection.take()
+      mayLeave = true
       (link, meter) = (next.link, peers.slow.meter(.download, of: next.link.peer))
     }
   }

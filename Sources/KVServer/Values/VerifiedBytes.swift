@@ -165,7 +165,7 @@ private final class SourcePieces {
       let piece = connection.stream.takeUnread(bytesMax)
       if piece.isEmpty {
         link?.count(.broken)
-        guard let next = await others.next(rest) else { break }
+        guard let next = await others.next(rest, after: link?.peer) else { break }
         (handed, link) = (next.connection, next.link)
       } else if piece.count == rest.count {
         link?.release(connection)

@@ -26,7 +26,7 @@ final class CacheReading: Sendable {
     if isHit { own.store.cache.countHit(savedBytes: end - offsets.lowerBound) }
     if end == offsets.upperBound { return }
     own.store.cache.requireVerification(value.key)
-    guard let relayed = await failover.relayed(end..<offsets.upperBound) else {
+    guard let relayed = await failover.relayed(end..<offsets.upperBound, after: nil) else {
       throw .broken(reason: "the cache has \(end) of \(offsets.upperBound) bytes, and no owner sends the rest")
     }
     try await relay.relayBody(relayed, to: stream)

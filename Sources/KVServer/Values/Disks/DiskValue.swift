@@ -58,7 +58,7 @@ final class DiskValue: Sendable {
     guard isStarted else { return .failedOver(try await relayed(rest, because: "too many requests wait for it")) }
     var news = await outcomes.next(until: began.advanced(by: RelayAttempts.stallMax))
     let (isCrawling, hasStalled) = (isTooSlow(since: began), news.isTimedOut)
-    if isCrawling || hasStalled, let relayed = await failover.relayed(rest, crawler: link.peer) {
+    if isCrawling || hasStalled, let relayed = await failover.relayed(rest, after: link.peer, isCrawling: true) {
       return .failedOver(relayed)
     }
     if hasStalled { news = await outcomes.next(until: began.advanced(by: link.limits.idleTimeout)) }
@@ -80,7 +80,7 @@ final class DiskValue: Sendable {
   private func relayed(_ rest: Range<Int>, because reason: String) async throws(ExchangeError) -> RelayedValue {
     // The data directory is not a peer of its own node.
     if link.peer.diskNumber > 0 { link.count(.broken) }
-    if let relayed = await failover.relayed(rest) { return relayed }
+    if let relayed = await failover.relayed(rest, after: link.peer) { return relayed }
     throw .broken(reason: "\(link.peer) failed amid the value: \(reason)")
   }
 }
