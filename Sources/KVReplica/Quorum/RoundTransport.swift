@@ -158,13 +158,7 @@ struct RoundTransport {
         for member in exchange(&skippedSlowOwners, with: []) { coordinator.repairQueue.scheduleRepair(key, at: member) }
       default: call.askRemainingOwners()
       }
-      // Retrying with a higher ballot is quicker than waiting for a slow owner. A waiting round blocks the key's other
-      // writes, whose senders would time out.
-      if case .answer(.outbid, lastRequest, let asked, _) = event, !slow.contains(asked),
-        layout.view(of: key.slot).voters.contains(where: slow.contains)
-      {
-        call.end(after: Self.waitAfterOutbid)
-      }
+      if case .answer(.outbid, lastRequest, let asked, _) = event { shortenWait(afterOutbidBy: asked) }
       // An answer to an earlier ACCEPT may be late.
       if case .answer(let answer, to: let request, let asked, let member) = event, request == acceptance?.request {
         unanswered.removeAll { $0 == asked }
@@ -173,6 +167,17 @@ struct RoundTransport {
       return event
     case .timedOut: return .timedOut
     case .cancelled: return nil
+    }
+  }
+
+  /// Limits the wait for the remaining owners, because a retry with a higher ballot is quicker. A waiting round blocks
+  /// the key's other writes, whose senders would time out.
+  private mutating func shortenWait(afterOutbidBy member: Member) {
+    if !slow.contains(member), layout.view(of: key.slot).voters.contains(where: slow.contains) {
+      call.end(after: Self.waitAfterOutbid)
+    } else if let value = lastRequest?.registerValue, value.valueBytes <= SmallContent.bytesMax {
+      // An owner that has just begun to hang is not known to be slow yet. A small value needs no long fetch.
+      call.end(after: coordinator.current.value.limits.connectTimeout / 2)
     }
   }
 

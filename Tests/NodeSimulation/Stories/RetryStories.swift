@@ -8,7 +8,8 @@ extension Story {
   /// A write whose attempt has failed is proposed again if it was not chosen, and only then.
   static let ofRetries = [
     Story("write-outbid-by-read") { try await $0.writeWhileReadSettles() },
-    Story("outbid-beside-slow-host") { try await $0.writeOutbidBesideSlowHost() },
+    Story("outbid-beside-slow-host") { try await $0.writeOutbidBesideStalledHost(isKnownSlow: true) },
+    Story("outbid-beside-hung-host") { try await $0.writeOutbidBesideStalledHost(isKnownSlow: false) },
     Story("lost-accepts") { try await $0.withAndWithoutVersions($0.writeWithLostAccepts) },
     Story("lost-votes") { try await $0.withAndWithoutVersions($0.writeWithLostVotes) },
     Story("deletions-beside-writes", with: [.oneCopy]) { try await $0.deleteBesideWrites() },
@@ -40,11 +41,11 @@ extension NodeWorld {
     try await check(written, stored: new, under: key)
   }
 
-  /// One owner has promised a higher ballot, and the slow one does not answer the ACCEPT.
-  fileprivate func writeOutbidBesideSlowHost() async throws {
+  /// One owner has promised a higher ballot, and the other does not answer the ACCEPT.
+  fileprivate func writeOutbidBesideStalledHost(isKnownSlow: Bool) async throws {
     await calmNetwork()
     let (key, value) = (try await keyOfFirstTwoHosts(), Values.bytes(of: 1))
-    try await slowDownLastHost()
+    if isKnownSlow { try await slowDownLastHost() }
     let trap = try holdAccepts(of: key)
     async let written = client.send("PUT", key, [], value, to: 0)
     try await reach("the write is proposed", pauseSeconds: 0.05) { trap.sender == 0 }
@@ -52,10 +53,11 @@ extension NodeWorld {
     try await ask("DELETE", key, at: 1, on: [404])
     network.isolate(0, false)
     await pause(10)
-    let end = driver.seconds + 20
     async let stall: Void = hosts[2].stall(for: 20)
     await pause(0.5)
     trap.release()
+    // A host that is known to be slow is given up sooner.
+    let end = driver.seconds + (isKnownSlow ? 0.7 : 3)
     let reply = await written
     guard driver.seconds < end else { throw Violation("an outbid write waits for a slow host") }
     await stall
