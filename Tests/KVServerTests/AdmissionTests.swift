@@ -224,6 +224,16 @@ import TestSupport
     #expect(taken.count == 200)
   }
 
+  @Test(arguments: [(peers: 50, undecided: 50), (peers: 500, undecided: 80)])
+  func aBurstMayUseThePlacesThatPeersLeaveFree(peers: Int, undecided: Int) {
+    let (admission, limits) = (Admission(), limits(10, peers: peers))
+    let taken = (0..<10 + undecided).compactMap { _ in Taken(admission.acquirePermit(limits, at: time(0))) }
+    #expect(admission.recentRefusals(at: time(0)) == nil)
+    #expect(hasPlace(admission, limits))
+    #expect(admission.recentRefusals(at: time(0))?.clientCount == 1)
+    #expect(taken.count == 10 + undecided)
+  }
+
   @Test func refusalsAreCountedUntilFiveMinutesPassWithoutOne() throws {
     let admission = Admission()
     let client = Taken(admission.acquirePermit(limits(1, peers: 0), at: time(0)))

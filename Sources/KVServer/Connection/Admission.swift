@@ -75,9 +75,9 @@ private struct ConnectionTable {
     var pool: Role { role == .guest ? .client : role }
   }
 
-  /// This many undecided connections may wait, or as many as there may be clients if that is more. Other hosts open
-  /// connections in bursts when their clients begin uploads together.
   private static let undecidedLimitMin = 32
+  /// Other hosts open connections in bursts when their clients begin uploads together: up to two for each copy.
+  private static let undecidedPerClient = 8
   private static let leavingMax = 32
   /// The minimum idle time before a client can be evicted. A client that sends requests more often keeps its place.
   private static let clientIdleMin = Duration.seconds(1)
@@ -97,7 +97,7 @@ private struct ConnectionTable {
 
   mutating func enter(_ interrupter: Interrupter, _ limits: Admission.Limits, _ now: Instant) -> Int? {
     let role: Role = self[.client].count < limits.clientsMax ? .client : .undecided
-    if role == .undecided, self[role].count >= max(Self.undecidedLimitMin, limits.clientsMax) {
+    if role == .undecided, self[role].count >= undecidedMax(limits) {
       // Either this connection is refused, or the one that has waited longest.
       refusals = ConnectionRefusals(after: refusals, ofPeer: false, limits, at: now)
       guard evict(role) else { return nil }
@@ -109,6 +109,12 @@ private struct ConnectionTable {
     pools[role.rawValue].count += 1
     if role == .undecided { pools[role.rawValue].idle.append(number) }
     return number
+  }
+
+  /// Returns how many undecided connections may wait. A burst may use the places that peers leave free.
+  private func undecidedMax(_ limits: Admission.Limits) -> Int {
+    let burstMax = min(Self.undecidedPerClient * limits.clientsMax, limits.peersMax - self[.peer].count)
+    return max(Self.undecidedLimitMin, limits.clientsMax, burstMax)
   }
 
   /// Assigns a connection the role that its request shows. Returns the connection's interrupter from now on, or nil if

@@ -379,7 +379,7 @@ PY
 }
 
 @test "handshakes that are not ended leave newcomers an answer, and their places" {
-  configure 1 limits '[Limits]' MaxConnections=16
+  configure 1 limits '[Limits]' MaxConnections=4
   start_node 1
   tls_script <<'PY'
 held = []
@@ -389,7 +389,7 @@ for _ in range(110):
     held.append(client)
 # All but those that have a place and those that may wait for one are made to go, and must have gone.
 gone = set()
-while len(gone) < 110 - 16 - 32:
+while len(gone) < 110 - 4 - 32:
     ready = select.select([client for client in held if client not in gone], [], [], 30)[0]
     assert ready, len(gone)
     gone.update(ready)
