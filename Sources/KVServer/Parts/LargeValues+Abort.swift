@@ -20,7 +20,7 @@ extension LargeValues {
   /// Aborts an upload for a client. Once this returns, the value was stored before or never will be. After a failure,
   /// `UploadCollector` finishes an abort that has marked the record.
   func cancel(_ upload: PartUpload, about subject: String) async throws(ExchangeError) {
-    var (upload, progress, pause) = (upload, Completion.Abort(), Self.abortPauses.lowerBound)
+    var (upload, progress, backoff) = (upload, Completion.Abort(), Backoff(Self.abortPauses))
     let (patience, deadline) = (Instant.after(Self.abortPatience), Instant.after(Self.abortTimeMax))
     while true {
       do throws(ExchangeError) {
@@ -33,8 +33,7 @@ extension LargeValues {
         guard error.kind == .conflict else { throw error }
       }
       guard (progress.quietSince ?? .now) < patience, Instant.now < deadline else { break }
-      _ = await IOExecutor.current.wait(until: .after(pause))
-      pause = min(pause * 2, Self.abortPauses.upperBound)
+      _ = await IOExecutor.current.wait(until: .after(backoff.nextPause()))
       guard let present = try await PartUpload(at: upload.address, self) else { return }
       upload = present
     }

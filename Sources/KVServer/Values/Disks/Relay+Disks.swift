@@ -11,7 +11,7 @@ extension Relay {
     _ progress: inout RelayAttempts.Progress
   ) async throws(ExchangeError) -> Answer {
     // A write that waits for other hosts is not timed here, because the disk would be blamed for a slow host. The other
-    // owners time the disk's votes, and `BlobPush.localDiskMeter` times its file writes.
+    // owners time the disk's votes, and `BlobTransfer` times its uploads.
     let waitsForOwners = !request.operation.isRead && attempts.others.contains { !peers.isLocal($0) }
     let meter = waitsForOwners ? nil : meter(for: request, at: link.peer)
     let rest = Failover(peers, cluster, request.key, attempts.others)

@@ -11,7 +11,7 @@ struct OwnerResponses<Answer: Sendable> {
   private let backgroundTasks: BackgroundTasks
   private let began = Instant.now
   private let mailbox = Mailbox<(name: String, answer: Answer)>()
-  private var awaited: [(name: String, extraPatience: Duration)] = []
+  private var awaited: [String] = []
 
   init(_ slow: SlowPeers, _ backgroundTasks: BackgroundTasks) {
     (self.slow, self.backgroundTasks) = (slow, backgroundTasks)
@@ -20,7 +20,7 @@ struct OwnerResponses<Answer: Sendable> {
   /// Starts a request to an owner, unless too many background requests are in flight.
   mutating func ask(_ peer: Peer, _ request: @escaping @Sendable () async -> Answer) {
     let isTaken = backgroundTasks.submit(about: nil) { [mailbox] in mailbox.put((peer.name, await request())) }
-    if isTaken { awaited.append((peer.name, .zero)) }
+    if isTaken { awaited.append(peer.name) }
   }
 
   /// Waits until `isEnough` holds and the extra time has passed, or all owners have responded, and returns the results.
@@ -32,11 +32,11 @@ struct OwnerResponses<Answer: Sendable> {
     while !awaited.isEmpty {
       if enoughAt == nil, isEnough(answers) { enoughAt = .now }
       let (deadline, pauseEnd) = (
-        enoughAt.map { slow.deadline(for: awaited, after: began...$0) }, Instant.after(Self.pause)
+        enoughAt.map { slow.deadline(for: awaited.map { ($0, .zero) }, after: began...$0) }, Instant.after(Self.pause)
       )
       switch await mailbox.next(until: min(deadline ?? pauseEnd, pauseEnd)) {
       case .message(let (name, answer)):
-        awaited.removeAll { $0.name == name }
+        awaited.removeAll { $0 == name }
         answers.append(answer)
       case .timedOut: guard deadline.map({ $0 > pauseEnd }) ?? true, await goesOn() else { return answers }
       case .cancelled: return answers

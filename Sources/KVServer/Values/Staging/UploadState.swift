@@ -50,7 +50,7 @@ struct UploadState {
     var isLive: Bool { [.following, .direct, .sent, .stored].contains(phase) }
   }
 
-  /// What the coordinator must do next on its connection to an owner.
+  /// The coordinator's next action on its connection to an owner.
   enum Step: Equatable {
     case command(ChainCommand)
     case bytes(ArraySlice<UInt8>)
