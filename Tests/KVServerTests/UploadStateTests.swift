@@ -114,6 +114,17 @@ struct UploadStateTests {
     #expect(failure?.outcome == WriteOutcome.none)
   }
 
+  @Test func ownerThatKeepsFailingAfterTheLastByteIsGivenUp() {
+    var model = Model(chain: [])
+    var mayJoin: [Bool] = []
+    for attempt in 0..<5 {
+      if attempt == 3 { model.upload.trailers = [:] }
+      model.restart(0)
+      mayJoin.append(model.upload.mayJoin(0))
+    }
+    #expect(mayJoin == [true, true, true, true, false])
+  }
+
   @Test func twoFullOwnersEndUploadAtOnce() {
     var model = Model(chain: [])
     model.upload.drop(0, because: Failure(.diskFull, "full"))

@@ -384,15 +384,20 @@ has_upload() { [[ $(find "$CLUSTER/node$1/staging" -name 'upload-*' -size +1) ]]
   local over=$CLUSTER/node2/staging/upload-1-5-0000000000000000
   assert_equal 201 "$(store 1 old)"
   await_copies old
+  # Without node 3, the PUT has to wait for the disk of node 1.
+  kill_node 3
+  configure 1 patience '[Limits]' IdleTimeout=800s
+  reload_and_wait 1
   inject 1 fsetxattr:delay_enter=800000000
   curl --silent --upload-file new "$(url 1)" 3>&- &
-  for node in 2 3; do eventually 30 has_upload "$node"; done
+  eventually 30 has_upload 2
   # It is younger than the PUT's bytes, and no request knows of it.
   touch "$over"
   eventually 60 test ! -e "$over"
-  for node in 2 3; do has_upload "$node"; done
+  has_upload 2
   kill -KILL "$(node_pid 1)"
   end_injection
-  for node in 2 3; do eventually 60 staging_is_empty "$node"; done
+  eventually 60 staging_is_empty 2
+  start_node 3
   fetch 2 old
 }

@@ -133,11 +133,11 @@ final class BlobTransfer: Sendable {
   /// Returns the reservation for an offer to an owner, or nil if no offer should be made now. An owner that is slow or
   /// silent gets a second offer only if the upload needs it.
   func reserve(for index: Int, _ peer: Peer, isFirst: Bool) -> SlowPeers.UploadReservation? {
-    let (isVoter, isNeeded, isAtStart) = read {
-      ($0.receivers[index].member != nil, $0.lacksQuorum, $0.window.start == 0)
+    let (mayJoin, isNeeded, isAtStart) = read {
+      ($0.mayJoin(index), $0.lacksQuorum, $0.window.start == 0)
     }
     let isWanted = isNeeded || isFirst || [.healthy, .failing].contains(push.peers.health.state(of: peer))
-    let isPossible = isVoter && (isAtStart || canFollow(peer))
+    let isPossible = mayJoin && (isAtStart || canFollow(peer))
     let offer = isPossible && isWanted ? push.peers.slow.reserveUpload(to: peer, isNeeded: isNeeded) : nil
     if isFirst { change { $0.receivers[index].phase = offer != nil ? .offered : isPossible ? .spared : .out } }
     return offer

@@ -44,6 +44,8 @@ struct UploadState {
     var sourceChangeCount = 0
     var sourcesSentAt: Instant?
     var lag = ReceiverLag()
+    /// How often the owner has joined since the client sent its last byte.
+    var lateJoinCount = 0
     /// Why the owner last dropped out, if it gave a reason.
     var failure: Failure?
 
@@ -103,7 +105,12 @@ struct UploadState {
     let old = receivers[index]
     receivers[index] = Receiver(
       name: old.name, member: old.member, phase: .following, movedAt: now, canFollow: canFollow)
+    receivers[index].lateJoinCount = old.lateJoinCount + (trailers == nil ? 0 : 1)
   }
+
+  /// Returns whether an owner may be offered the blob. After the client's last byte the number of attempts is limited,
+  /// because an owner that keeps accepting offers and then failing would prolong the request forever.
+  func mayJoin(_ index: Int) -> Bool { receivers[index].member != nil && receivers[index].lateJoinCount < 2 }
 
   /// Starts the upload with the owners that have joined. Owners in `chain` forward the bytes to each other.
   mutating func start(chain: [Int]) {
