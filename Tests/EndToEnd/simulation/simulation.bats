@@ -54,8 +54,7 @@ simulate() { "$REPOSITORY/scripts/simulate" --jobs 2 "$@"; }
     'removals of locked versions refused' 'locks and tags of versions changed' 'listings of versions' \
     'changes of versions interrupted' 'old versions expired' 'locks ended' 'versions made by multipart uploads' \
     'bad sectors' 'bad inodes' 'disks dead' 'disks read-only' 'long partitions' 'recoveries by the status' 'lifecycles ended' \
-    'only copies lost' 'imports ended' 'second sites ended' 'passes complete' 'uses compared' \
-    'slow uploads' 'slow downloads'; do
+    'only copies lost' 'imports ended' 'second sites ended' 'passes complete' 'uses compared'; do
     assert_matches "$event: [1-9]" "$output"
   done
 }
@@ -74,6 +73,12 @@ simulate() { "$REPOSITORY/scripts/simulate" --jobs 2 "$@"; }
   echo "$output"
   assert_equal 0 "$status"
   assert_matches ' 0 violations.*cases reached: [1-9]' "$output"
+}
+
+@test "slow transfers survive their faults at the end of a random schedule" {
+  run simulate --nodes --with slowTransfers,readme --first 1 --count 2
+  echo "$output"
+  assert_matches '2 schedules, 0 violations.*slow downloads: [1-9].*slow uploads: [1-9]' "$output"
 }
 
 @test "each feature can meet each fault" {

@@ -38,7 +38,7 @@ struct CoveringPlan {
 
   /// Adds the feature or fault with which most unmet pairs meet. Returns nil if none helps within the limits.
   private mutating func bestExtension(of features: Set<Feature>) -> Set<Feature>? {
-    var additions = Feature.allCases.filter { !Self.exclusive.contains($0) }
+    var additions = Feature.allCases.filter { !Self.exclusive.contains($0) && $0 != .slowTransfers }
     random.shuffle(&additions)
     let candidates = additions.compactMap { Setting.adding([$0], to: features) }.filter(Self.isWithinLimits)
     let best = candidates.max { unmetCount(testedBy: $0) < unmetCount(testedBy: $1) }
@@ -47,7 +47,7 @@ struct CoveringPlan {
 
   /// Adds features as a random schedule draws them, but no faults.
   private mutating func addingDrawnFeatures(to features: Set<Feature>) -> Set<Feature> {
-    let drawn = Feature.draw(seed: UInt64(schedules.count), &random).subtracting(Self.exclusive)
+    let drawn = Feature.draw(seed: UInt64(schedules.count), &random).subtracting(Self.exclusive.union([.slowTransfers]))
     return Feature.allCases.filter { drawn.contains($0) && !$0.isFault }.reduce(features) {
       Setting.adding([$1], to: $0) ?? $0
     }

@@ -1,6 +1,7 @@
 /// A feature of a cluster or of its clients, and a fault. Faults hide between features, so each pair should meet in some schedule.
 struct FeaturePair: Hashable, CustomStringConvertible {
-  static let all = pairs(among: Set(Feature.allCases).subtracting([.maintenance]))
+  /// Slow transfers begin when the faults of a schedule are over, and bring their own.
+  static let all = pairs(among: Set(Feature.allCases).subtracting([.maintenance, .slowTransfers]))
 
   let feature: Feature
   let fault: Feature
