@@ -19,9 +19,10 @@ extension NodeWorld {
   private static let longFaultSeconds = 25.0
   private static let catchUpSeconds = 10.0
 
-  /// Judges an upload and a download with random dialects, hosts and faults. The promise excludes fewer copies.
+  /// Judges an upload and a download with random dialects, hosts and faults. The promise excludes fewer copies,
+  /// and with fewer hosts one fault would take a quorum.
   func judgeSlowTransfers() async throws {
-    guard administrator.copies == 3 else { return }
+    guard administrator.copies == 3, administrator.members.count >= 3 else { return }
     let uploads = driver.draw { $0.pick(SlowTransfer.Dialect.ofUploads) }
     let downloads = driver.draw { $0.pick(SlowTransfer.Dialect.ofDownloads) }
     try await judge([drawTransfer(.upload, uploads), drawTransfer(.download, downloads)])
@@ -77,6 +78,8 @@ extension NodeWorld {
       host.kill()
       host.take {
         ($0.s3.uploadExpiry, $0.cluster.splitAboveBytes) = (.seconds(3600), splitAboveBytes)
+        // A failed disk is put back after its fault, so it must not be given up meanwhile.
+        $0.diskGrace = nil
         if isCached { $0.cacheSize = .bytes(1 << 24) }
       }
     }
