@@ -71,11 +71,10 @@ final class BlobSender: Sendable {
     var connection = try await offer(request, over: link, transfer)
     // The owner may read slowly, and a closed TCP window also counts toward the acknowledgement timeout.
     connection.useIdleTimeout()
-    let body = Body(isChunked: PeerProtocol.bodyFraming(request) == .chunked, takesCommands: canFollow)
     guard transfer.join(index, canFollow: canFollow) else { throw Self.dropped }
     do throws(ExchangeError) {
-      try await send(.report, body, &connection, transfer)
-      while try await !carryOutStep(body, &connection, link, transfer) {}
+      if canFollow { try await send(ChainCommand.report.chunk[...], connection, transfer) }
+      while try await !carryOutStep(canFollow: canFollow, &connection, link, transfer) {}
     } catch {
       // An owner that closes the connection early may have sent its reason first.
       if case .broken = error { _ = try await receiveResponse(request, &connection, link, transfer) }
@@ -99,17 +98,11 @@ final class BlobSender: Sendable {
 
   // MARK: The body
 
-  /// The form of the request body that the owner expects.
-  private struct Body {
-    let isChunked: Bool
-    let takesCommands: Bool
-  }
-
   private static let dropped = ExchangeError.broken(reason: "the owner has been dropped from the upload")
 
-  /// Carries out the next step. Returns true once the body has ended.
+  /// Carries out the next step. Returns true once the body has ended. Only an owner that `canFollow` takes commands.
   private func carryOutStep(
-    _ body: Body, _ connection: inout PeerConnection, _ link: PeerLink, _ transfer: BlobTransfer
+    canFollow: Bool, _ connection: inout PeerConnection, _ link: PeerLink, _ transfer: BlobTransfer
   )
     async throws(ExchangeError) -> Bool
   {
@@ -118,30 +111,22 @@ final class BlobSender: Sendable {
     let waker = arm()
     switch transfer.nextStep(for: index) {
     case .stop: throw Self.dropped
-    case .command(let command): try await send(command, body, &connection, transfer)
+    case .command(let command): if canFollow { try await send(command.chunk[...], connection, transfer) }
     case .bytes(let bytes):
       // Each chunk's end follows its bytes at once, so that the body can end or pause after any piece.
-      if body.isChunked {
-        try await send(ChunkHead.encoded(byteCount: bytes.count)[...], more: true, connection, transfer)
-      }
-      try await send(bytes, more: body.isChunked, connection, transfer)
-      if body.isChunked { try await send(ChunkHead.chunkEnd[...], connection, transfer) }
+      try await send(ChunkHead.encoded(byteCount: bytes.count)[...], more: true, connection, transfer)
+      try await send(bytes, more: true, connection, transfer)
+      try await send(ChunkHead.chunkEnd[...], connection, transfer)
       meter.recordTransfer(bytes.count)
       transfer.advance { $0.recordSent(bytes.count, to: index, at: .now) }
       await IOExecutor.pause()
     case .finish(let command, let trailers):
-      if let command { try await send(command, body, &connection, transfer) }
-      if body.isChunked { try await send(ChunkHead.lastChunk(with: trailers)[...], connection, transfer) }
+      if canFollow, let command { try await send(command.chunk[...], connection, transfer) }
+      try await send(ChunkHead.lastChunk(with: trailers)[...], connection, transfer)
       return true
     case .wait: try await wait(.readable, on: connection, until: .after(link.limits.idleTimeout), by: waker)
     }
     return false
-  }
-
-  private func send(_ command: ChainCommand, _ body: Body, _ connection: inout PeerConnection, _ transfer: BlobTransfer)
-    async throws(ExchangeError)
-  {
-    if body.takesCommands { try await send(command.chunk[...], connection, transfer) }
   }
 
   /// Sends all the bytes, unless the owner is dropped meanwhile or takes nothing for the idle timeout.

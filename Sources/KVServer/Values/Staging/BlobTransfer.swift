@@ -148,6 +148,8 @@ final class BlobTransfer: Sendable {
     var (request, staging) = (request, BlobRequest.Staging())
     (staging.hasDigestTrailer, staging.isChained) = (!request.options.wantedDigests.isEmpty, isChained)
     request.options.peerOperation = .blob(BlobRequest(.stage(staging), push.blob))
+    // With a stated length, an owner would confirm the blob before the coordinator has checked it and ended the body.
+    request.body = .chunked
     if request.valueBytes == nil, case let byteCount = read({ $0.window.end }), byteCount > 0 {
       request.options.requiredFreeBytes = max(byteCount, request.options.requiredFreeBytes ?? 0)
     }
