@@ -49,6 +49,7 @@ package final class Store: Sendable {
   package let groupFiles: GroupFiles
   /// Whether the last probe found that the file system has become read-only or writable since the store was opened.
   package let isRemounted = Atomic(false)
+  private let isOutOfService = Atomic(false)
   /// A one-line notice about mount options that slow the store down; nil if there are none.
   package let mountNotice: String?
   /// The reasons, if any, why the file system is unsuitable for values.
@@ -232,6 +233,12 @@ package final class Store: Sendable {
   /// Whether the store was opened on a read-only file system. It then only serves its values, to clients and to the
   /// values' next owners.
   package var isOpenedReadOnly: Bool { dataDirectory.isReadOnly }
+
+  /// False once the host has taken the disk out of service. Transfers must then stop using the store, because the disk
+  /// cannot be reopened while one of them keeps the store, and with it the lock on its directory.
+  package var isInService: Bool { !isOutOfService.load(ordering: .relaxed) }
+
+  package func takeOutOfService() { isOutOfService.store(true, ordering: .relaxed) }
 
   /// Removes the index that a read-only store keeps in another directory, to free its space.
   package func discardTemporaryIndex() { if isOpenedReadOnly { try? index.place?.removeMap() } }

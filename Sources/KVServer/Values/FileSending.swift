@@ -19,6 +19,7 @@ extension LocalValues {
     let unpacker = Unpacker(label)
     var (rest, turn) = (offsets, TimeSlice())
     while !rest.isEmpty {
+      try checkInService()
       let piece: ArraySlice<UInt8>
       do throws(StoreError) { piece = try unpacker.piece(of: value.file, rest) } catch {
         store.files.readFailures.note(error, of: value.key)
@@ -44,15 +45,22 @@ extension LocalValues {
     defer { if case .failed(let error)? = sending.failure { store.files.readFailures.note(.failed(error), of: key) } }
     if sending.checkNextIsCached(in: file) {
       try await transfers.run { () async throws(ExchangeError) in
-        while sending.checkNextIsCached(in: file) { try await sending.sendNext(of: file, to: stream) }
+        while store.isInService, sending.checkNextIsCached(in: file) {
+          try await sending.sendNext(of: file, to: stream)
+        }
       }
     }
     // Probing the page cache can itself start a read, so there are no more probes after the first miss.
     var readAhead = ReadAhead()
     while !sending.isComplete {
+      try checkInService()
       readAhead.advance(in: file, to: sending.rest)
       try await sending.sendNext(of: file, to: stream)
     }
+  }
+
+  private func checkInService() throws(ExchangeError) {
+    guard store.isInService else { throw .broken(reason: "the disk is out of service") }
   }
 }
 

@@ -137,6 +137,9 @@ extension LocalValues {
     growing blob: GrowingBlob? = nil
   ) async throws(ExchangeError) -> ValueFields {
     try await receive(request, size, &body, into: value.sharedFile, from: value.byteCount, blob) { bytes in
+      guard store.isInService else {
+        return Failure(.unavailable, "\(request.subject): the disk is out of service").withNothingWritten
+      }
       do throws(StoreError) { try value.append(bytes) } catch { return error.failure(.put, request.key) }
       return nil
     }

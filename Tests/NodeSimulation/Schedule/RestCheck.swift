@@ -57,7 +57,8 @@ extension NodeWorld {
           throw Unsettled("\(host.name) does not come to rest: \(work)")
         }
         if let disk = status.disks.first(where: { ![.ok, .slow, .removed, .givenUp].contains($0.state) }) {
-          throw Unsettled("disk \(disk.number) of \(host.name) stays \(disk.state.words)")
+          let problems = status.problems.map(\.reason).joined(separator: "; ")
+          throw Unsettled("disk \(disk.number) of \(host.name) stays \(disk.state.words): \(problems)")
         }
         statuses.append(status)
       } else if try !host.storedFiles().isEmpty {

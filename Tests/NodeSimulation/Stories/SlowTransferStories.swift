@@ -15,6 +15,9 @@ extension Story {
     Story("upload-own-disk-fails", with: [.readme], .upload(through: 0, [(.failingDisk, 0)])),
     Story("upload-own-disk-hangs", with: [.readme], .upload(through: 0, [(.hangingDisk, 0)])),
     Story("upload-own-disk-returns", with: [.readme], .upload(through: 0, [(.failingDisk, 0), (.kill, 1)])),
+    Story(
+      "upload-outlasts-disks", with: [.readme],
+      .upload(through: 0, [(.timedOutDisk, 0), (.timedOutDisk, 1), (.kill, 2)])),
     Story("upload-own-directory-fails", .upload(through: 0, [(.failingDisk, 0), (.kill, 1)])),
     Story("upload-own-directory-hangs", .upload(through: 0, [(.hangingDisk, 0)])),
     Story("upload-through-relay", .upload(through: relayHost, [(.kill, 0), (.kill, 1), (.kill, 2)])),
@@ -32,6 +35,10 @@ extension Story {
     Story(
       "download-own-disk-fails", with: [.readme],
       .download(through: 0, [(.failingDisk, 0), (.kill, nil), (.hangingDisk, nil), (.kill, nil)])),
+    Story("download-outlasts-own-disk", with: [.readme], outlastingDisk(of: 0, through: 0, isInPageCache: false)),
+    Story("download-cached-outlasts-own-disk", with: [.readme], outlastingDisk(of: 0, through: 0, isInPageCache: true)),
+    Story(
+      "download-outlasts-source", with: [.readme], outlastingDisk(of: nil, through: relayHost, isInPageCache: true)),
     Story("download-own-directory-fails", .download(through: 0, [(.failingDisk, 0), (.kill, nil), (.kill, nil)])),
     Story("download-own-directory-hangs", .download(through: 0, [(.hangingDisk, 0)])),
     Story("download-parts-own-directory-hangs", .download(.split, through: 0, [(.hangingDisk, 0)])),
@@ -43,6 +50,11 @@ extension Story {
   ]
 
   private static let ofDownloadDialects = SlowTransfer.Dialect.ofDownloads.map { Story(.download, $0) }
+
+  /// A download that must not keep a disk from being reopened after it has hung.
+  private static func outlastingDisk(of victim: Int?, through host: Int, isInPageCache: Bool) -> SlowTransfer {
+    .download(through: host, [(.timedOutDisk, victim), (.kill, nil)], isInPageCache: isInPageCache)
+  }
 
   private init(_ name: String, with features: Set<Feature> = [], _ transfer: SlowTransfer) {
     self.init(name, with: features, relayCount: transfer.askedHost == Self.relayHost ? 1 : 0) {

@@ -96,9 +96,8 @@ extension NodeWorld {
 
   private func judge(_ transfer: SlowTransfer) async throws {
     let bytes = try await prepare(transfer)
-    // A file in the page cache is read without its disk.
-    let isCold = transfer.strikes.contains { $0.fault == .hangingDisk } || driver.draw { $0.chance(0.5) }
-    simulated_system_bypass_page_cache(isCold)
+    let hasShortHang = transfer.strikes.contains { $0.fault == .hangingDisk }
+    simulated_system_bypass_page_cache(!(transfer.isInPageCache ?? !(hasShortHang || driver.draw { $0.chance(0.5) })))
     let slow = SlowClient(client: client.asRoot, host: transfer.askedHost, key: Self.transferKey)
     driver.tell("\(transfer) of \(bytes.count) bytes begins")
     async let failure = Self.failure(of: transfer, bytes, by: slow)
@@ -148,7 +147,7 @@ extension NodeWorld {
       let seconds = isLong ? Self.longFaultSeconds : driver.draw { $0.ticks(2.5...8) }
       faults.append("\(fault) of \(host.name)")
       driver.tell("\(fault) of \(host.name) for \(seconds) s, at byte \(pace.movedBytes) of \(transfer)")
-      let disk = try await diskOfTransferKey(on: host)
+      let disk = try await self.disk(of: Self.transferKey, on: host)
       if isLast { pace.allowRest() } else { pace.allow(Self.portionBytes) }
       // The fault strikes either while the connections are idle, or while the portion is in flight.
       let began = pace.movedBytes

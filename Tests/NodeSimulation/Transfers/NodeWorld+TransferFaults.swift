@@ -6,6 +6,7 @@ extension NodeWorld {
   /// How long a disk of `Disks=` returns errors before it disappears. If it stayed, its host would reopen it
   /// repeatedly, and a simulated host has threads for only a few attempts.
   private static let mountedFailureSeconds = 2.0
+  private static let timedOutSeconds = 40.0
 
   func cause(_ fault: SlowTransfer.Fault, on host: SimulatedHost, _ disk: SimulatedDisk, for seconds: Double)
     async throws
@@ -23,6 +24,7 @@ extension NodeWorld {
     case .partition: await isolate(host, for: seconds)
     case .failingDisk: try await fail(disk, of: host, for: seconds)
     case .hangingDisk: await host.hangStoringDisks(for: seconds)
+    case .timedOutDisk: await host.hangStoringDisks(for: Self.timedOutSeconds)
     case .removedDisk:
       try reach("a disk is removed", if: await host.order(.remove(disk: disk.path)))
       await pause(seconds)
@@ -31,9 +33,9 @@ extension NodeWorld {
     }
   }
 
-  /// Returns the host's disk that owns the key of slow transfers, or else any of its disks that store values.
-  func diskOfTransferKey(on host: SimulatedHost) async throws -> SimulatedDisk {
-    let owners = try await ask("GET", "\(Self.transferKey)?owners", at: host.index).text
+  /// Returns the host's disk that owns the key, or else any of its disks that store values.
+  func disk(of key: String, on host: SimulatedHost) async throws -> SimulatedDisk {
+    let owners = try await ask("GET", "\(key)?owners", at: host.index).text
     let paths = try required(await client.status(of: host.index)).disks.filter {
       owners.contains("\"\(MemberName.of(host.name, disk: $0.number))\"")
     }.map(\.path)

@@ -26,11 +26,13 @@ struct SlowTransfer: Sendable, CustomStringConvertible {
     case failingDisk
     /// All disks of the host that store values hang.
     case hangingDisk
+    /// The disks hang until their host has taken them out of service, and must then be reopened.
+    case timedOutDisk
     /// The administrator removes the disk with the value, which moves to another disk of its host. The node then
     /// restarts, because a download from the disk would delay the end of its removal.
     case removedDisk
 
-    static let ofDisks: [Fault] = [.failingDisk, .hangingDisk]
+    static let ofDisks: [Fault] = [.failingDisk, .hangingDisk, .timedOutDisk]
     static let drawn: [Fault] = [.restart, .kill, .stall, .partition] + ofDisks
   }
 
@@ -42,6 +44,8 @@ struct SlowTransfer: Sendable, CustomStringConvertible {
   let dialect: Dialect
   let askedHost: Int
   let strikes: [Strike]
+  /// Whether the files are in the page cache, and so are read without their disk. Nil lets the judge choose.
+  var isInPageCache: Bool?
 
   var description: String { "a slow \(direction.rawValue) (\(dialect.rawValue)) through node\(askedHost + 1)" }
 
@@ -49,7 +53,10 @@ struct SlowTransfer: Sendable, CustomStringConvertible {
     SlowTransfer(direction: .upload, dialect: dialect, askedHost: host, strikes: strikes)
   }
 
-  static func download(_ dialect: Dialect = .http, through host: Int, _ strikes: [Strike]) -> SlowTransfer {
-    SlowTransfer(direction: .download, dialect: dialect, askedHost: host, strikes: strikes)
+  static func download(_ dialect: Dialect = .http, through host: Int, _ strikes: [Strike], isInPageCache: Bool? = nil)
+    -> SlowTransfer
+  {
+    SlowTransfer(
+      direction: .download, dialect: dialect, askedHost: host, strikes: strikes, isInPageCache: isInPageCache)
   }
 }

@@ -107,6 +107,7 @@ final class DiskRun: Sendable {
   var failedSync: String? { node?.parts.store.syncs.failedReason ?? state.withLock { $0.failedSync } }
 
   func stop(_ ending: Ending = .abrupt) {
+    if ending == .abrupt { node?.parts.store.takeOutOfService() }
     let task = state.withLock { state in
       if case .ended = state.phase {} else if state.task != nil { (state.phase, state.ending) = (.stopping, ending) }
       return state.task.take()

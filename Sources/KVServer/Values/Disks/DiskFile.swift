@@ -36,6 +36,8 @@ final class DiskFile: @unchecked Sendable {
     _ = backgroundTasks.spawn { await store.close(file) }
   }
 
+  var isInService: Bool { store.isInService }
+
   /// Sends the start of `offsets` with sendfile(2), as far as it is in the page cache. Returns the number of bytes
   /// sent.
   func sendCached(_ offsets: Range<Int>, to stream: borrowing Stream) async throws(ExchangeError) -> Int {
@@ -43,7 +45,7 @@ final class DiskFile: @unchecked Sendable {
     var sending = ValueSending(offsets, of: value.file)
     var failure: ExchangeError?
     do throws(ExchangeError) {
-      while value.compressionLabel == nil, sending.checkNextIsCached(in: value.file) {
+      while isInService, value.compressionLabel == nil, sending.checkNextIsCached(in: value.file) {
         try await sending.sendNext(of: value.file, to: stream)
       }
     } catch {

@@ -3,6 +3,7 @@ import KVLinux
 import KVReplica
 import KVStore
 import KVWire
+import Synchronization
 
 /// A byte range of a value on one of this host's disks or in its data directory. If the disk fails, hangs or is too
 /// slow, another owner sends the rest.
@@ -17,13 +18,15 @@ final class DiskValue: Sendable {
   private static let pieceBytesMax = 256 << 10
 
   let offsets: Range<Int>
-  private let file: DiskFile
+  /// Nil once `send` has returned. The answer outlives that call, and must not keep the disk's store open.
+  private let file: Mutex<DiskFile?>
   private let failover: Failover
   private let link: PeerLink
   private let meter: WaitMeter?
 
   init(_ file: DiskFile, _ offsets: Range<Int>, _ others: Failover, _ link: PeerLink, _ meter: WaitMeter?) {
-    (self.file, self.offsets, self.failover, self.link, self.meter) = (file, offsets, others, link, meter)
+    (self.offsets, self.failover, self.link, self.meter) = (offsets, others, link, meter)
+    self.file = Mutex(file)
   }
 
   /// Sends the range; may be called only once. Returns the remainder if it has to come from another owner.
@@ -33,7 +36,8 @@ final class DiskValue: Sendable {
       stream.setCorked(false)
       meter?.finish()
     }
-    var rest = offsets.dropFirst(try await file.sendCached(offsets, to: stream))
+    defer { _ = file.withLock { $0.take() } }
+    var rest = offsets.dropFirst(try await openFile.sendCached(offsets, to: stream))
     meter?.recordTransfer(offsets.count - rest.count)
     while !rest.isEmpty {
       switch try await piece(rest.prefix(Self.pieceBytesMax), of: rest) {
@@ -51,8 +55,10 @@ final class DiskValue: Sendable {
   /// Reads the small range `offsets`, or fails over to another owner. `rest` is the whole range that remains to be
   /// read.
   func piece(_ offsets: Range<Int>, of rest: Range<Int>) async throws(ExchangeError) -> Reading {
+    let file = openFile
+    guard file.isInService else { return .failedOver(try await relayed(rest, because: "it is out of service")) }
     let (outcomes, began) = (Mailbox<Result<[UInt8], StoreError>>(), Instant.now)
-    let isStarted = link.peers.calls.start(atDisk: link.peer.diskNumber, link.limits) { [file] in
+    let isStarted = link.peers.calls.start(atDisk: link.peer.diskNumber, link.limits) {
       outcomes.put(await file.read(offsets, of: rest))
     }
     guard isStarted else { return .failedOver(try await relayed(rest, because: "too many requests wait for it")) }
@@ -70,6 +76,11 @@ final class DiskValue: Sendable {
     case .timedOut: return .failedOver(try await relayed(rest, because: "timed out"))
     case .cancelled: throw .broken(reason: "the node stops")
     }
+  }
+
+  private var openFile: DiskFile {
+    guard let file = file.withLock({ $0 }) else { preconditionFailure("a value is sent only once") }
+    return file
   }
 
   private func isTooSlow(since began: Instant) -> Bool {
