@@ -75,7 +75,8 @@ extension UploadState {
     if let refusal = refusing.first?.failure,
       !view.isQuorum(view.voters.filter { voter in !refusing.contains { $0.member == voter } })
     {
-      let text = "\(subject): no space: the disks of most of its owners are full"
+      let names = refusing.map(\.name).sorted().joined(separator: ", ")
+      let text = "\(subject): no space: the disks of most of its owners are full (\(names))"
       return (refusal.kind == .diskFull ? Failure(.diskFull, text) : refusal).withNothingWritten
     }
     let isLost = upToDate.isEmpty && (window.start > 0 || neededCount == 0)
@@ -89,5 +90,5 @@ extension UploadState {
 
 extension Failure {
   /// Whether an owner that has refused a blob for this reason would refuse it again.
-  fileprivate var isFinalRefusal: Bool { [.diskFull, .badRequest, .tooLarge].contains(kind) }
+  var isFinalRefusal: Bool { [.diskFull, .badRequest, .tooLarge].contains(kind) }
 }
