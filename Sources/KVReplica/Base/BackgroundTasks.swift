@@ -39,8 +39,8 @@ package final class BackgroundTasks: Sendable {
 
   /// Creates a queue for each executor. The first executor also runs the jobs that are submitted from any other thread.
   ///
-  /// `uploadJobsMax` returns how many further jobs without a member are allowed. Each upload submits one for each owner
-  /// when it begins and when it ends, and all clients may do so at once.
+  /// `uploadJobsMax` returns how many further jobs without a member are allowed. The completion of an upload submits one
+  /// for each owner, and all clients may complete theirs at once.
   package init(on threads: [IOExecutor], uploadJobsMax: @escaping @Sendable () -> Int = { 0 }) {
     (jobQueues, self.uploadJobsMax) = (threads.map { JobQueue($0) }, uploadJobsMax)
   }

@@ -7,8 +7,8 @@ import KVStore
 /// Copies and compositions of stored values.
 extension LargeValues {
   /// Serves a compose request. Normally the owners compose the value from their own files. The bytes are streamed
-  /// through this node instead if the result is too large for one file, or if a source is in parts, on other hosts or
-  /// damaged.
+  /// through this node instead if the result is too large for one file, if a source is in parts or on other hosts, or
+  /// if no owner can compose the value.
   func compose(
     _ request: ValueRequest, _ cluster: Cluster, _ body: inout RequestBody
   ) async throws(ExchangeError) -> Answer {
@@ -25,7 +25,7 @@ extension LargeValues {
     do throws(ExchangeError) { return try await singleFiles.write(request, bytes: text) } catch {
       if let itself, error.kind == .conflict, let answer = try await replaceFields(itself, request) { return answer }
       let lacksRoom = error.kind == .diskFull && maySplit && composition.byteCount > PartSize.splitBytesMin
-      guard lacksRoom || error.isCausedByDamagedSource || error.kind == .conflict && itself == nil else { throw error }
+      guard lacksRoom || error.callsForStreaming else { throw error }
       return try await stream(composition, request)
     }
   }

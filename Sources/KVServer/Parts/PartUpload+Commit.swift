@@ -92,7 +92,7 @@ extension PartUpload {
     do throws(ExchangeError) {
       return try await values.write(composed, bytes: Composition(of: record.parts).encoded).response
     } catch {
-      guard error.isCausedByDamagedSource else { throw error }
+      guard error.callsForStreaming else { throw error }
     }
     let streamed = request.withStreamedBody(record.offset)
     return try await values.withBody(of: record.parts.map(SourceFile.init), about: subject) {

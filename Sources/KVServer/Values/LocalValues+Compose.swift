@@ -9,36 +9,22 @@ import KVWire
 
 /// Composes a value from other values in the same slot, without sending their bytes over the network.
 extension LocalValues {
-  /// Finds a source value that the local store does not have under its key.
-  typealias PartFinder = @Sendable (Composition.Part) async -> Handoff<StoredValue>?
-
   /// Composes a value from the sources listed in the request body, and seals it for the owners' vote. Must be called
   /// inside `Store.runIncomingTransfer`.
   func composeToSeal(
-    _ request: ValueRequest, _ limits: Limits, as blob: BlobID, _ push: BlobPush?, _ find: PartFinder?,
-    _ body: inout RequestBody
+    _ request: ValueRequest, _ limits: Limits, as blob: BlobID, _ body: inout RequestBody
   ) async throws(ExchangeError) -> ReceivedValue {
-    let composition = try await receiveComposition(request, limits, &body)
-    // A small value travels with the vote request, so the other owners need not compose it.
-    let isLarge = composition.byteCount > SmallContent.bytesMax
-    var copies = isLarge ? push?.compose(composition, request) : nil
-    do throws(ExchangeError) {
-      let received = try await seal(composition, request, as: blob, find, body)
-      var progress = InterimProgress()
-      try await copies?.wait { () async throws(ExchangeError) in try await progress.reportIfDue(body) }
-      return received
-    } catch {
-      push?.discard(request)
+    let composition = try await body.receiveComposition(request, limits)
+    do throws(ExchangeError) { return try await seal(composition, request, as: blob, body) } catch {
       await store.blobs.dropUpload(blob, of: request.key)
-      // No round has begun, so the caller may send the bytes to the other owners.
+      // No round has begun, so the caller may stream the bytes instead.
       guard case .refused(let failure) = error, failure.kind == .storeFailed else { throw error }
       throw .refused(failure.withNothingWritten)
     }
   }
 
   private func seal(
-    _ composition: Composition, _ request: ValueRequest, as blob: BlobID, _ find: PartFinder?,
-    _ body: borrowing RequestBody
+    _ composition: Composition, _ request: ValueRequest, as blob: BlobID, _ body: borrowing RequestBody
   ) async throws(ExchangeError) -> ReceivedValue {
     // The version that is replaced keeps its file.
     let mayEditFile = request.options.versionTerms.updatesMetadataOnly || !request.changesHistory(versionRules())
@@ -53,7 +39,7 @@ extension LocalValues {
     }
     value.request = request.token
     value.storedAtNanoseconds = request.options.storedAtNanoseconds
-    let fields = try await compose(composition, request, into: &value, find, body)
+    let fields = try await compose(composition, request, into: &value, body)
     return try await seal(&value, fields, request, as: blob)
   }
 
@@ -63,10 +49,10 @@ extension LocalValues {
     _ request: ValueRequest, _ limits: Limits, _ condition: WriteCondition, _ epoch: UInt64,
     _ body: inout RequestBody
   ) async throws(ExchangeError) -> LocalOutcome {
-    let composition = try await receiveComposition(request, limits, &body)
+    let composition = try await body.receiveComposition(request, limits)
     if let answer = try await changeFields(request, composition, condition, epoch) { return .done(answer) }
     var value = try await stage(request, epoch)
-    let fields = try await compose(composition, request, into: &value, nil, body)
+    let fields = try await compose(composition, request, into: &value, body)
     return try await finishPut(&value, fields, condition, request, epoch)
   }
 
@@ -89,34 +75,16 @@ extension LocalValues {
       .stored(request.key, checksum: changed.attribute.checksum, created: false, digests: changed.fields.digests))
   }
 
-  private func receiveComposition(
-    _ request: ValueRequest, _ limits: Limits, _ body: inout RequestBody
-  ) async throws(ExchangeError) -> Composition {
-    let text = try await body.receiveText(about: request.subject, bytesMax: Composition.encodedBytesMax)
-    let composition: Composition
-    do throws(HTTPSyntaxError) { composition = try Composition(parsing: text) } catch {
-      throw .refused(Failure(.badRequest, "\(request.subject): what it is made of: \(error.reason)"))
-    }
-    if let stray = composition.parts.first(where: { $0.key.slot != request.key.slot }) {
-      throw .refused(Failure(.badRequest, "\(request.subject): '\(stray.key)' lies at another slot"))
-    }
-    try mappingFailures { () throws(Failure) in
-      try ValueSizeCheck(of: request, limits: limits).check(composition.byteCount)
-    }
-    return composition
-  }
-
   /// Copies the parts into `value` while sending progress reports to the waiting client. Returns the fields to store.
   private func compose(
-    _ composition: Composition, _ request: ValueRequest, into value: inout StagedValue, _ find: PartFinder?,
-    _ body: borrowing RequestBody
+    _ composition: Composition, _ request: ValueRequest, into value: inout StagedValue, _ body: borrowing RequestBody
   ) async throws(ExchangeError) -> ValueFields {
     let digests = BodyDigests(request)
     let byteCount = composition.byteCount
     var turn = TimeSlice()
     var progress = InterimProgress()
     for part in composition.parts {
-      var source = try await source(of: part, request, find)
+      var source = try await source(of: part, request)
       while !source.isComplete {
         let count: Int
         do throws(StoreError) {
@@ -131,20 +99,39 @@ extension LocalValues {
     return try mappingFailures { () throws(Failure) in request.options.fields.with(try digests.finish(request)) }
   }
 
-  private func source(
-    of part: Composition.Part, _ request: ValueRequest, _ find: PartFinder?
-  ) async throws(ExchangeError) -> ComposedPart {
+  private func source(of part: Composition.Part, _ request: ValueRequest) async throws(ExchangeError) -> ComposedPart {
     let present: StoredValue?
     do throws(StoreError) { present = try await store.openDurable(part.key) } catch {
       throw .refused(Failure(composing: request, error))
     }
     if let value = present, let source = ComposedPart(part, of: value) { return source }
-    if let found = await find?(part)?.take(), let source = ComposedPart(part, of: found) { return source }
     throw .refused(.missingSource(part, of: request))
   }
 }
 
+extension RequestBody {
+  /// Reads and checks the list of sources that is the body of a compose request.
+  mutating func receiveComposition(_ request: ValueRequest, _ limits: Limits) async throws(ExchangeError) -> Composition
+  {
+    let text = try await receiveText(about: request.subject, bytesMax: Composition.encodedBytesMax)
+    let composition: Composition
+    do throws(HTTPSyntaxError) { composition = try Composition(parsing: text) } catch {
+      throw .refused(Failure(.badRequest, "\(request.subject): what it is made of: \(error.reason)"))
+    }
+    if let stray = composition.parts.first(where: { $0.key.slot != request.key.slot }) {
+      throw .refused(Failure(.badRequest, "\(request.subject): '\(stray.key)' lies at another slot"))
+    }
+    try mappingFailures { () throws(Failure) in
+      try ValueSizeCheck(of: request, limits: limits).check(composition.byteCount)
+    }
+    return composition
+  }
+}
+
 extension ExchangeError {
+  /// Whether no owner could compose a value from its own files, so that the caller should stream the sources instead.
+  var callsForStreaming: Bool { kind == .conflict || isCausedByDamagedSource }
+
   /// Whether an owner failed to compose a value from its own files, which other owners may hold intact. Nothing was
   /// stored.
   var isCausedByDamagedSource: Bool {
@@ -170,7 +157,7 @@ extension Failure {
   }
 
   /// Returns the failure for a listed source that is missing or has another checksum or size.
-  static func missingSource(_ part: Composition.Part, of request: ValueRequest) -> Failure {
+  fileprivate static func missingSource(_ part: Composition.Part, of request: ValueRequest) -> Failure {
     let wanted = "\(part.checksum.entityTag) with so many bytes"
     return Failure(.conflict, "\(request.subject): '\(part.key)' is not there, or is not \(wanted)")
   }
@@ -178,7 +165,7 @@ extension Failure {
 
 extension FieldsChange {
   /// Creates the change if the value is composed only of itself; otherwise returns nil.
-  fileprivate init?(_ composition: Composition, _ request: ValueRequest) {
+  init?(_ composition: Composition, _ request: ValueRequest) {
     let options = request.options
     guard let part = composition.parts.first, composition.parts.count == 1, part.key == request.key,
       part.offsets.lowerBound == 0, options.digests.isEmpty, request.token == nil

@@ -7,30 +7,13 @@ import KVWire
 
 /// Coordinates a PUT whose bytes are streamed to several owners. The node that does so need not be one of them.
 extension ReplicatedValues {
-  /// Returns the key's voters if the request's bytes are to be streamed to them. Returns nil if the key has only one,
-  /// or if the value is composed or small enough to travel with the vote request.
-  func streamingView(of request: ValueRequest, _ cluster: Cluster) -> View? {
-    guard request.operation == .put, !request.options.isComposed, request.valueBytes ?? .max > SmallContent.bytesMax,
-      let view = cluster.topology.layout?.view(of: request.key.slot), view.voters.count > 1
-    else { return nil }
-    return view
-  }
-
-  /// Returns whether this node coordinates a PUT although it owns no copy. Otherwise it relays the request to an owner,
-  /// and the request fails if that owner does.
-  func coordinates(_ request: ValueRequest, for owners: [Peer], _ cluster: Cluster) -> Bool {
-    // Owners of earlier releases cannot form a chain unless the coordinator has a copy.
-    streamingView(of: request, cluster) != nil && cluster.topology.layout?.isReplicated == true
-      && !owners.contains { relay.peers.watch.lacks(.longTransfers, $0) }
-  }
-
   /// Streams the value to the owners, and then asks them to vote on it.
   func putStreamed(_ request: ValueRequest, as blob: BlobID, to view: View, _ body: inout RequestBody)
     async throws(ExchangeError) -> FileOutcome
   {
     let size = ValueSizeCheck(of: request, limits: current.value.limits)
     try mappingFailures { () throws(Failure) in try size.checkDeclaredSize() }
-    let push = push(as: blob, to: [])
+    let push = push(as: blob)
     let lease = StagingLease(blob, in: local.store)
     var transfer: BlobTransfer?
     defer { withExtendedLifetime(lease) { transfer?.close() } }
@@ -47,10 +30,7 @@ extension ReplicatedValues {
       let staged = StagedBlob(value: upload.value, holders: started.holders, lease: lease) { push.discard(request) }
       return .outgrown(FirstFile(source: .staged(staged), byteCount: upload.value.valueBytes, partBytes: partBytes))
     } catch {
-      // No round needs the bytes any more, unless the outcome is unknown. In that case a round may still be running,
-      // and `UploadSweeper` removes them later.
-      if case .refused(let failure) = error, failure.outcome == .unknown { throw error }
-      push.discard(request)
+      push.discard(request, after: error)
       throw error
     }
   }
@@ -82,11 +62,9 @@ extension ReplicatedValues {
   private func decide(
     _ value: RegisterValue, _ fields: ValueFields, by transfer: BlobTransfer, telling body: borrowing RequestBody
   ) async throws(ExchangeError) -> Answer {
-    let (request, topology) = (transfer.request, current.value.topology)
+    let request = transfer.request
     let bytes = value.valueBytes <= SmallContent.bytesMax ? transfer.read(\.window.allBytes) : nil
-    let holder = transfer.holders.lazy.compactMap { peer in
-      topology.layout?.view(of: request.key.slot).voters.first { topology.peer(of: $0) == peer }
-    }.first
+    let holder = firstVoter(among: transfer.holders, of: request.key)
     var view = transfer.read(\.view)
     let content = bytes.map { SmallContent(bytes: $0, fields: fields) }
     let written = try await write(value, content, request, heldBy: holder) { cluster in

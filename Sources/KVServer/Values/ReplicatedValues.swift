@@ -7,7 +7,7 @@ import KVStore
 import KVWire
 
 /// Coordinates requests for keys that several hosts own, and writes of keys with versions. A host that does not own the
-/// key coordinates only streamed uploads, and relays other requests to the first owner that responds.
+/// key coordinates only streamed and composed values, and relays other requests to the first owner that responds.
 ///
 /// A GET reads from a majority of the owners, once for all concurrent readers of the key (`ReadCoalescer`), and sends
 /// the value from this node or from the next owner that has it. If that transfer fails, another owner sends the rest
@@ -46,22 +46,40 @@ struct ReplicatedValues: Sendable {
     }
   }
 
+  /// Returns whether this node coordinates a PUT although it owns no copy. Otherwise it relays the request to an owner,
+  /// and the request fails if that owner does.
+  func coordinates(_ request: ValueRequest, for owners: [Peer], _ cluster: Cluster) -> Bool {
+    // Owners of earlier releases cannot form a chain unless the coordinator has a copy.
+    stagingView(of: request, cluster) != nil && cluster.topology.layout?.isReplicated == true
+      && !owners.contains { relay.peers.watch.lacks(.longTransfers, $0) }
+  }
+
+  /// Returns the key's voters if each of them is to stage the value before the vote. Returns nil if the key has only
+  /// one, or if the value is small enough to travel with the vote request.
+  private func stagingView(of request: ValueRequest, _ cluster: Cluster) -> View? {
+    guard request.operation == .put, request.storedBytes ?? .max > SmallContent.bytesMax,
+      let view = cluster.topology.layout?.view(of: request.key.slot), view.voters.count > 1
+    else { return nil }
+    return view
+  }
+
   private func put(
     _ request: ValueRequest, _ cluster: Cluster, _ body: inout RequestBody
   ) async throws(ExchangeError) -> FileOutcome {
     try await checkEarly(request, cluster)
-    if let view = streamingView(of: request, cluster) {
+    if let view = stagingView(of: request, cluster) {
       let blob: BlobID
       do throws(ExchangeError) { blob = try await newBlobID(request) } catch {
         return .done(try await relayPut(request, after: error, cluster, &body))
       }
+      if request.options.isComposed { return .done(try await putComposed(request, as: blob, to: view, &body)) }
       return try await putStreamed(request, as: blob, to: view, &body)
     }
     if let answer = try await putElsewhere(request, cluster, &body) { return .done(answer) }
     return try await putOnThisDisk(request, cluster, &body)
   }
 
-  /// Stores a value that is small or composed, or that has versions and no other owner.
+  /// Stores a value that is small, or that has versions and no other owner.
   private func putOnThisDisk(
     _ request: ValueRequest, _ cluster: Cluster, _ body: inout RequestBody
   ) async throws(ExchangeError) -> FileOutcome {
@@ -70,49 +88,21 @@ struct ReplicatedValues: Sendable {
       let (received, content) = try await local.receiveToSend(request, cluster.limits, as: upload, &body)
       return .done(try await decidePut(request, received, content, isStaged: false, telling: body))
     }
-    local.store.staging.begin(upload)
-    defer { local.store.staging.end(upload) }
-    let push = push(of: request, as: upload, cluster)
-    do throws(ExchangeError) {
-      let (received, first) = try await local.store.runIncomingTransfer(from: request.origin) {
-        () async throws(ExchangeError) -> (ReceivedValue, FirstFile?) in
-        if request.options.isComposed {
-          return (
-            try await local.composeToSeal(request, cluster.limits, as: upload, push, { await find($0) }, &body), nil
-          )
-        }
-        let partBytes = body.limitToOneFile(in: local.space)
-        defer { body.reader.resume() }
-        let received = try await local.receiveToSeal(request, cluster.limits, as: upload, &body)
-        guard body.reader.isPaused else { return (received, nil) }
-        return (received, try await local.takeFirstFile(received, of: request, partBytes: partBytes))
+    let lease = StagingLease(upload, in: local.store)
+    defer { withExtendedLifetime(lease) {} }
+    let (received, first) = try await local.store.runIncomingTransfer(from: request.origin) {
+      () async throws(ExchangeError) -> (ReceivedValue, FirstFile?) in
+      if request.options.isComposed {
+        return (try await local.composeToSeal(request, cluster.limits, as: upload, &body), nil)
       }
-      guard let first else { return .done(try await finishPut(request, received, push, telling: body)) }
-      return .outgrown(first)
-    } catch {
-      // No round needs the bytes any more, unless the outcome is unknown. In that case a round may still be running,
-      // and `UploadSweeper` removes them later.
-      if case .refused(let failure) = error, failure.outcome != .unknown { push?.discard(request) }
-      throw error
+      let partBytes = body.limitToOneFile(in: local.space)
+      defer { body.reader.resume() }
+      let received = try await local.receiveToSeal(request, cluster.limits, as: upload, &body)
+      guard body.reader.isPaused else { return (received, nil) }
+      return (received, try await local.takeFirstFile(received, of: request, partBytes: partBytes))
     }
-  }
-
-  /// Fetches a composition's source that this disk lacks from an owner that has it.
-  private func find(_ part: Composition.Part) async -> Handoff<StoredValue>? {
-    // Other readers may share this quorum read, and they must not wait for this node's disk.
-    let found = await withTaskExecutorPreference(coordinator.network) {
-      try? await current.retryingIfStale(current.value) { cluster throws(ExchangeError) in
-        try await chosen(ValueRequest(.get, part.key), cluster)
-      }
-    }
-    guard let chosen = found, chosen.held.registerValue.checksum == part.checksum else { return nil }
-    defer { coordinator.acceptors.repairQueue.scheduleRepair(part.key) }
-    let (cluster, registerValue) = (current.value, chosen.held.registerValue)
-    for holder in chosen.holders {
-      guard await coordinator.acceptors.fetch(registerValue, of: part.key, from: holder, cluster) else { continue }
-      if let value = try? await local.store.blobs.openAndUnlinkUpload(registerValue.blob, of: part.key) { return value }
-    }
-    return nil
+    guard let first else { return .done(try await finishPut(request, received, telling: body)) }
+    return .outgrown(first)
   }
 
   /// Relays the PUT to another owner if this node's disk cannot take the value; the local copy is made later, when the
@@ -160,16 +150,13 @@ struct ReplicatedValues: Sendable {
     }
   }
 
-  /// Returns the push that asks the other owners to compose the value, or nil if there are none or it is not composed.
-  private func push(of request: ValueRequest, as blob: BlobID, _ cluster: Cluster) -> BlobPush? {
-    guard request.options.isComposed else { return nil }
-    guard let layout = cluster.topology.layout, layout.view(of: request.key.slot).voters.count > 1 else { return nil }
-    let countMin = layout.view(of: request.key.slot).owners.count / 2
-    return push(as: blob, to: otherOwners(of: request, cluster), countMin: countMin)
-  }
+  func push(as blob: BlobID) -> BlobPush { BlobPush(blob, relay.peers, coordinator.backgroundTasks, current) }
 
-  func push(as blob: BlobID, to owners: [Peer], countMin: Int = 0) -> BlobPush {
-    BlobPush(blob, to: owners, countMin: countMin, relay.peers, coordinator.backgroundTasks, current)
+  /// Returns the first of these owners that is still a voter of the key.
+  func firstVoter(among peers: [Peer], of key: Key) -> Member? {
+    let topology = current.value.topology
+    let voters = topology.layout?.view(of: key.slot).voters ?? []
+    return peers.lazy.compactMap { peer in voters.first { topology.peer(of: $0) == peer } }.first
   }
 
   /// Refuses a PUT whose condition fails already, before its bytes are sent.
@@ -186,40 +173,39 @@ struct ReplicatedValues: Sendable {
     }
   }
 
-  /// Runs the owners' vote on a sealed local value, which `push` has offered to the other owners.
-  func finishPut(
-    _ request: ValueRequest, _ received: ReceivedValue, _ push: BlobPush? = nil,
-    telling body: borrowing RequestBody
-  ) async throws(ExchangeError) -> Answer {
-    local.store.staging.begin(received.registerValue.blob)
-    defer { local.store.staging.end(received.registerValue.blob) }
+  /// Runs the owners' vote on a sealed local value.
+  func finishPut(_ request: ValueRequest, _ received: ReceivedValue, telling body: borrowing RequestBody)
+    async throws(ExchangeError) -> Answer
+  {
+    let lease = StagingLease(received.registerValue.blob, in: local.store)
+    defer { withExtendedLifetime(lease) {} }
     let content = try await mappingStoreErrors(request) { () async throws(StoreError) in
       try await local.store.blobs.smallContent(of: received.registerValue, request.key)
     }
-    return try await decidePut(request, received, content, isStaged: true, push, telling: body)
+    return try await decidePut(request, received, content, isStaged: true, telling: body)
   }
 
   nonisolated(nonsending) private func decidePut(
     _ request: ValueRequest, _ received: ReceivedValue, _ content: SmallContent?, isStaged: Bool,
-    _ push: BlobPush? = nil, telling body: borrowing RequestBody
+    telling body: borrowing RequestBody
   ) async throws(ExchangeError) -> Answer {
     let registerValue = received.registerValue
-    let push = push ?? (content == nil ? self.push(as: registerValue.blob, to: [], countMin: 0) : nil)
+    let push = content == nil ? push(as: registerValue.blob) : nil
     let written: WriteResult
     do throws(ExchangeError) {
       written = try await write(registerValue, content, request) { cluster in
-        guard content == nil,
-          var copies = push?.supply(request, byteCount: registerValue.valueBytes, from: local, cluster)
-        else { return }
+        guard var copies = push?.supply(request, byteCount: registerValue.valueBytes, from: local, cluster) else {
+          return
+        }
         var progress = InterimProgress(every: cluster.limits.idleTimeout / 3)
         // The value is stored even if the client has disconnected, as with any other PUT.
-        try? await copies.wait { () async throws(ExchangeError) in
+        _ = try? await copies.wait { () async throws(ExchangeError) in
           if request.relayMark != nil { try await progress.reportIfDue(body) }
         }
       }
     } catch {
       // If the write was or may have been chosen, this disk may still be accepting the blob, so it must be kept.
-      if case .refused(let failure) = error, failure.outcome != .unknown {
+      if !error.hasUnknownOutcome {
         if isStaged { await local.store.blobs.dropUpload(registerValue.blob, of: request.key) }
         push?.discard(request)
       }

@@ -44,15 +44,14 @@ package struct FieldsChange: Sendable {
     var attribute = present
     (attribute.ballot, attribute.requestToken) = (ballot, nil)
     attribute.blob = BlobID(member: ballot.member, counter: ballot.counter)
-    attribute.committedAtNanoseconds = storedAt(replacing: present, clock)
+    attribute.committedAtNanoseconds = storedAt(replacing: present.committedAtNanoseconds, clock)
     return ChangedFields(attribute: attribute, fields: fields)
   }
 
   /// Returns the storage time to record. Clients know times only to the second, so the value keeps its exact time if
   /// the requested one falls in the same second.
-  func storedAt(replacing present: ValueAttribute, _ clock: TimestampClock) -> Int64 {
+  package func storedAt(replacing before: Int64, _ clock: TimestampClock) -> Int64 {
     guard let wanted = storedAtNanoseconds else { return clock.nanoseconds }
-    let before = present.committedAtNanoseconds
     return HTTPDate(nanosecondsSince1970: before) == HTTPDate(nanosecondsSince1970: wanted) ? before : wanted
   }
 }

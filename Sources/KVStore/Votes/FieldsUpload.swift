@@ -62,7 +62,7 @@ extension StagedBlobs {
       value.status.linkCount == 1,
       var attribute = value.attribute, let fields = change.fields(replacing: value.head.fields)
     else { return nil }
-    attribute.committedAtNanoseconds = change.storedAt(replacing: attribute, clock)
+    attribute.committedAtNanoseconds = change.storedAt(replacing: attribute.committedAtNanoseconds, clock)
     (attribute.blob, attribute.requestToken, attribute.versionRecord) = (blob, nil, nil)
     let sealed = FieldsUpload(key: key, attribute: attribute, fields: fields)
     try freeSpace.retryingIfDiskFull { () throws(SystemError) in

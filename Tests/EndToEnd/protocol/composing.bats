@@ -254,7 +254,7 @@ fetches() { cat "$CLUSTER"/node?.log | grep -F 'op=GET' | grep -cE "key=$own( |$
     for owner in "${owners[@]}"; do eventually 10 staging_is_empty "$owner"; done
     assert_equal 204 "$(http -X DELETE "$(url 1 "$own")")"
   done
-  assert_equal 1 "$(fetches)"
+  assert_equal 2 "$(fetches)"
 }
 
 # bats test_tags=slow,only:readme

@@ -1,5 +1,4 @@
 import KVCore
-import KVHTTP
 import SimulationSupport
 
 extension Story {
@@ -11,48 +10,12 @@ extension Story {
   ]
 }
 
-/// An upload that has all its bytes.
-private struct ReadyUpload: Sendable {
-  let key: String
-  let target: String
-  /// The headers of every request about the upload.
-  let headers: [String]
-  let completion: @Sendable () async -> Reply
-}
-
 extension NodeWorld {
-  fileprivate func withBothKindsOfUpload(_ script: (ReadyUpload) async throws -> Void) async throws {
-    await calmNetwork()
-    try await script(multipartUpload(of: "\(Keys.bucket)/multipart"))
-    _ = try await awaitRest()
-    await calmNetwork()
-    try await script(resumableUpload(of: "resumable"))
-  }
-
-  private func multipartUpload(of key: String) async throws -> ReadyUpload {
-    let s3 = [SimulatedClient.s3]
-    let id = try required(await client.send("POST", "\(key)?uploads", s3, to: 0).element("UploadId"))
-    let target = "\(key)?uploadId=\(id)"
-    let document = try required(await workload.sendParts(of: 2, to: target))
-    return ReadyUpload(key: key, target: target, headers: s3) { [client] in
-      await client.send("POST", target, s3, document, to: 0)
-    }
-  }
-
-  private func resumableUpload(of key: String) async throws -> ReadyUpload {
-    let bytes = Values.bytes(of: 2)
-    let creation = await client.send("PUT", key, ["Upload-Complete: ?0"], bytes, to: 0)
-    let target = key + (try required(creation.fields["Location"]))
-    return ReadyUpload(key: key, target: target, headers: []) { [client] in
-      await client.send("PATCH", target, ["Upload-Offset: \(bytes.count)", "Upload-Complete: ?1"], to: 0)
-    }
-  }
-
   /// node1 has composed the value and waits for the other owners, while node2 is asked to abort the upload.
   fileprivate func abortDuringCompletion(_ upload: ReadyUpload) async throws {
     let trap = holdCompositions()
     async let completed = upload.completion()
-    try await awaitComposition(trap)
+    try await awaitComposition(trap, by: 0)
     if await !abort(upload) {
       trap.release()
       try await reach("the abort succeeds") { await abort(upload) }
@@ -86,21 +49,10 @@ extension NodeWorld {
   private func killCompletion(of upload: ReadyUpload) async throws {
     let trap = holdCompositions()
     async let completed = upload.completion()
-    try await awaitComposition(trap)
+    try await awaitComposition(trap, by: 0)
     hosts[0].kill()
     trap.lose()
     try reach("the completion is interrupted", if: await completed.status == nil)
-  }
-
-  /// Holds the requests by which the coordinator has the other owners compose a value.
-  private func holdCompositions() -> MessageTrap {
-    network.hold { !$0.isEmpty && (try? Composition(parsing: $0)) != nil }
-  }
-
-  private func awaitComposition(_ trap: MessageTrap) async throws {
-    try await reach("the completion is writing", pauseSeconds: 0.05) { trap.sender == 0 }
-    // The coordinator reads its own parts meanwhile.
-    await pause(0.5)
   }
 
   /// Returns whether node2 reports that the upload has ended.

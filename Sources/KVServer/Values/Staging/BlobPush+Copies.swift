@@ -1,5 +1,7 @@
 import KVCluster
 import KVCore
+import KVDialect
+import KVHTTP
 import KVLinux
 import KVReplica
 import KVStore
@@ -8,34 +10,36 @@ import Synchronization
 
 /// Copies that are not streamed along with a client's upload. Each owner makes its copy at its own pace.
 extension BlobPush {
-  /// The copies that are in progress. The result for an owner is that owner if it has made its copy, and nil otherwise.
+  /// The copies that are in progress.
   struct Copies {
-    fileprivate var answers: OwnerResponses<Peer?>
-    /// Returns whether a round can reach a decision once these owners have their copies.
-    fileprivate let isEnough: ([Peer]) -> Bool
+    fileprivate var answers: OwnerResponses<CopyResult>
+    /// Returns whether the remaining owners need not be waited for after these results.
+    fileprivate let isEnough: ([CopyResult]) -> Bool
 
-    /// Waits until enough owners have a copy that a round need not wait for a fetch, or until all have responded.
-    /// `tell` is called periodically, and the wait ends if it throws.
-    mutating func wait(_ tell: () async throws(ExchangeError) -> Void) async throws(ExchangeError) {
+    /// Waits until enough owners have responded, or all of them, and returns their results. `report` is called
+    /// periodically, and the wait ends if it throws.
+    mutating func wait(_ report: () async throws(ExchangeError) -> Void) async throws(ExchangeError) -> [CopyResult] {
       var reported = Result<Void, ExchangeError>.success(())
-      _ = await answers.gather { [isEnough] in
-        isEnough($0.compactMap(\.self))
-      } while: {
-        reported = await Result(of: tell)
+      let results = await answers.gather(until: isEnough) {
+        reported = await Result(of: report)
         return (try? reported.get()) != nil
       }
       try reported.get()
+      return results
     }
   }
 
-  /// Asks the owners to compose the value from their own files, so that its bytes do not cross the network.
-  func compose(_ composition: Composition, _ request: ValueRequest) -> Copies {
+  /// Asks the voters to compose the value from their own files, so that its bytes do not cross the network.
+  func compose(_ composition: Composition, _ request: ValueRequest, _ state: CompositionState) -> Copies {
     let list = composition.encoded
     var asked = request
     (asked.body, asked.valueBytes) = (.length(list.count), list.count)
-    return copy(request, to: owners, isEnough: { $0.count >= self.countMin }) { [self, asked] peer in
+    // An empty list is sent as a chunked body.
+    let body = PeerProtocol.bodyFraming(asked) == .chunked ? ChunkHead.lastChunk : list
+    return copy(request, to: state.voters.map(\.peer), isQuorum: state.isQuorum, isEnough: state.isSettled) {
+      [self, asked] peer in
       await stage(asked, at: peer) { connection throws(ExchangeError) in
-        do throws(StreamError) { try await connection.stream.send(list) } catch {
+        do throws(StreamError) { try await connection.stream.send(body) } catch {
           throw link(to: peer, request).recordFailure(.stream(error))
         }
       }
@@ -49,15 +53,15 @@ extension BlobPush {
     let own = cluster.topology.ownMember
     let (view, offered) = (layout.view(of: request.key.slot), state.withLock { $0.offered })
     let others = view.voters.filter { $0 != own }
-    func isEnough(_ supplied: [Peer]) -> Bool {
+    func isQuorum(_ supplied: [Peer]) -> Bool {
       view.isQuorum(
         view.voters.filter { $0 == own || cluster.topology.peer(of: $0).map((offered + supplied).contains) == true })
     }
     let missing = others.compactMap(cluster.topology.peer(of:)).filter { !offered.contains($0) }
-    guard !missing.isEmpty, !isEnough([]) else { return nil }
-    state.withLock { $0.offered += missing }
-    return copy(request, to: missing, isEnough: isEnough) { [self] peer in
-      guard let file = try? await local.store.blobs.openUpload(blob, of: request.key) else { return false }
+    guard !missing.isEmpty, !isQuorum([]) else { return nil }
+    return copy(request, to: missing, isQuorum: isQuorum, isEnough: { isQuorum($0.filter(\.isStaged).map(\.peer)) }) {
+      [self] peer in
+      guard let file = try? await local.store.blobs.openUpload(blob, of: request.key) else { return .failed(nil) }
       return await local.store.runOutgoingTransfer(file) { value in
         await stage(request.withStreamedBody(byteCount), at: peer) { connection throws(ExchangeError) in
           try await local.send(value, 0..<byteCount, to: connection.stream)
@@ -66,32 +70,31 @@ extension BlobPush {
     }
   }
 
+  /// Starts the copies. An owner that is slow and busy is left out if the others form a quorum.
   private func copy(
-    _ request: ValueRequest, to owners: [Peer], isEnough: @escaping ([Peer]) -> Bool,
-    make: @escaping @Sendable (Peer) async -> Bool
+    _ request: ValueRequest, to owners: [Peer], isQuorum: ([Peer]) -> Bool, isEnough: @escaping ([CopyResult]) -> Bool,
+    make: @escaping @Sendable (Peer) async -> CopyResult.Outcome
   ) -> Copies {
-    var answers = OwnerResponses<Peer?>(peers.slow, backgroundTasks)
+    var answers = OwnerResponses<CopyResult>(peers.slow, backgroundTasks)
     for peer in owners {
+      noteOffer(to: peer)
       let others = owners.filter { $0 != peer && peers.health.state(of: $0) == .healthy }
-      guard let offer = peers.slow.reserveUpload(to: peer, isNeeded: !isEnough(others)) else { continue }
+      guard let offer = peers.slow.reserveUpload(to: peer, isNeeded: !isQuorum(others)) else { continue }
       answers.ask(peer) { [self] in
-        guard await make(peer) else {
-          offer.noteLeftOut()
-          return nil
-        }
+        let result = CopyResult(peer: peer, outcome: await make(peer))
+        if !result.isStaged { offer.noteLeftOut() }
         // A copy in progress cannot be cancelled, and the owner keeps the result, so it must be discarded now.
-        if isDiscarded { await discard(request, from: peer) }
-        return peer
+        if result.isStaged, isDiscarded { await discard(request, from: peer) }
+        return result
       }
     }
     return Copies(answers: answers, isEnough: isEnough)
   }
 
-  /// Asks one owner to stage the body that `send` sends, and waits as long as there is progress. Returns false if the
-  /// owner fails.
+  /// Asks one owner to stage the body that `send` sends, and waits as long as there is progress.
   private func stage(
     _ request: ValueRequest, at peer: Peer, _ send: (inout PeerConnection) async throws(ExchangeError) -> Void
-  ) async -> Bool {
+  ) async -> CopyResult.Outcome {
     let link = link(to: peer, request)
     do throws(ExchangeError) {
       var connection = try await ask(request, over: link)
@@ -101,9 +104,13 @@ extension BlobPush {
       let answer = try await link.receiveAnswer(&connection) {}
       let response = try await link.response(answer, to: request, isAllSent: true, &connection)
       link.release(connection)
-      return if case .stored = response { true } else { false }
+      switch response {
+      case .stored(_, let checksum?, _, let digests, _): return .staged(checksum, digests: digests)
+      case .failure(let failure): return .failed(failure)
+      default: return .failed(nil)
+      }
     } catch {
-      return false
+      return if case .refused(let failure) = error { .failed(failure) } else { .failed(nil) }
     }
   }
 }

@@ -13,30 +13,21 @@ import Synchronization
 final class BlobPush: Sendable {
   struct State {
     /// The owners that were offered the bytes, whether or not they accepted them.
-    var offered: [Peer]
+    var offered: [Peer] = []
     var isDiscarded = false
   }
 
   let peers: PeerClient
   let backgroundTasks: BackgroundTasks
   let blob: BlobID
-  /// The other owners that are asked to compose the value.
-  let owners: [Peer]
-  /// The minimum number of `owners` that must receive the bytes for the write to continue.
-  let countMin: Int
-  let state: Mutex<State>
+  let state = Mutex(State())
   private let current: CurrentCluster
 
   var cluster: Cluster { current.value }
   var isDiscarded: Bool { state.withLock { $0.isDiscarded } }
 
-  init(
-    _ blob: BlobID, to owners: [Peer], countMin: Int, _ peers: PeerClient, _ backgroundTasks: BackgroundTasks,
-    _ current: CurrentCluster
-  ) {
-    (self.peers, self.backgroundTasks, self.current) = (peers, backgroundTasks, current)
-    (self.blob, self.owners, self.countMin) = (blob, owners, countMin)
-    state = Mutex(State(offered: owners))
+  init(_ blob: BlobID, _ peers: PeerClient, _ backgroundTasks: BackgroundTasks, _ current: CurrentCluster) {
+    (self.blob, self.peers, self.backgroundTasks, self.current) = (blob, peers, backgroundTasks, current)
   }
 
   func noteOffer(to peer: Peer) { state.withLock { $0.offered.append(peer) } }
@@ -54,6 +45,10 @@ final class BlobPush: Sendable {
       .blob(BlobRequest(action, blob)), request.options.requiredFreeBytes
     )
     (options.fields, options.wantedDigests) = (request.options.fields, request.options.wantedDigests)
+    if action == .compose {
+      // The coordinator sees none of the bytes, so the owners check the digests and decide whether to copy at all.
+      (options.digests, options.versionTerms) = (request.options.digests, request.options.versionTerms)
+    }
     var asked = ValueRequest(.put, request.key)
     (asked.body, asked.valueBytes, asked.options) = (request.body, request.valueBytes, options)
     let answer = try await link.ask(
@@ -65,6 +60,12 @@ final class BlobPush: Sendable {
     }
     agreed(answer.fields)
     return connection
+  }
+
+  /// Discards the bytes after a failed write. If its outcome is unknown, a round may still need them, and
+  /// `UploadSweeper` removes them later.
+  func discard(_ request: ValueRequest, after error: ExchangeError) {
+    if !error.hasUnknownOutcome { discard(request) }
   }
 
   /// Asks all owners in the background to discard the bytes. An owner that misses the request removes them later by
@@ -89,4 +90,14 @@ final class BlobPush: Sendable {
   func link(to peer: Peer, _ request: ValueRequest) -> PeerLink {
     PeerLink(peers: peers, peer: peer, limits: cluster.limits, subject: request.subject)
   }
+}
+
+extension ExchangeError {
+  /// Whether the write that has failed may have been chosen, or may still be.
+  var hasUnknownOutcome: Bool { if case .refused(let failure) = self { failure.outcome == .unknown } else { false } }
+}
+
+extension PeerClient {
+  /// Returns whether an owner's release can follow other owners, and reports its progress and the digests.
+  func supportsLongTransfers(_ peer: Peer) -> Bool { isLocal(peer) || watch.has(.longTransfers, peer) }
 }

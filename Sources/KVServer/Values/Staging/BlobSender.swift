@@ -64,7 +64,7 @@ final class BlobSender: Sendable {
   }
 
   private func attempt(_ transfer: BlobTransfer, isFirst: Bool) async throws(ExchangeError) {
-    let canFollow = transfer.canFollow(peer)
+    let canFollow = transfer.push.peers.supportsLongTransfers(peer)
     let request = transfer.stagingRequest(isChained: canFollow)
     var link = transfer.push.link(to: peer, request)
     link.isBackground = !isFirst

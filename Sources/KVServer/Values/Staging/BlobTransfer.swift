@@ -127,9 +127,6 @@ final class BlobTransfer: Sendable {
 
   // MARK: The senders' side
 
-  /// Returns whether an owner's release can follow other owners and report its progress.
-  func canFollow(_ peer: Peer) -> Bool { push.peers.isLocal(peer) || push.peers.watch.has(.longTransfers, peer) }
-
   /// Returns the reservation for an offer to an owner, or nil if no offer should be made now. An owner that is slow or
   /// silent gets a second offer only if the upload needs it.
   func reserve(for index: Int, _ peer: Peer, isFirst: Bool) -> SlowPeers.UploadReservation? {
@@ -137,7 +134,7 @@ final class BlobTransfer: Sendable {
       ($0.mayJoin(index), $0.lacksQuorum, $0.window.start == 0)
     }
     let isWanted = isNeeded || isFirst || [.healthy, .failing].contains(push.peers.health.state(of: peer))
-    let isPossible = mayJoin && (isAtStart || canFollow(peer))
+    let isPossible = mayJoin && (isAtStart || push.peers.supportsLongTransfers(peer))
     let offer = isPossible && isWanted ? push.peers.slow.reserveUpload(to: peer, isNeeded: isNeeded) : nil
     if isFirst { change { $0.receivers[index].phase = offer != nil ? .offered : isPossible ? .spared : .out } }
     return offer

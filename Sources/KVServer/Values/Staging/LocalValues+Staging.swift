@@ -15,15 +15,13 @@ extension LocalValues {
     case .read, .verify: return try await answer(upload, request)
     case .follow(let offset): return try await answer(upload, request, from: offset)
     case .stage(let staging):
-      // The coordinator may own no copy, and only an owner knows what its file system can store.
-      if request.changesHistory(versionRules()) { try request.checkFitsVersions(in: store) }
       return try await stageValue(request) { () async throws(ExchangeError) in
         if staging.isChained { return try await receiveInChain(request, as: upload, peers, cluster, &body) }
         return try await receiveToSeal(request, cluster.limits, as: upload, &body)
       }
     case .compose:
       let answer = try await stageValue(request) { () async throws(ExchangeError) in
-        try await composeToSeal(request, cluster.limits, as: upload, nil, nil, &body)
+        try await composeToSeal(request, cluster.limits, as: upload, &body)
       }
       // An owner that was slow to compose the value may meanwhile have been asked to accept it, and have fetched it.
       if await store.blobs.hasAccepted(upload, of: request.key) {
@@ -39,9 +37,13 @@ extension LocalValues {
   private func stageValue(_ request: ValueRequest, by receive: () async throws(ExchangeError) -> ReceivedValue)
     async throws(ExchangeError) -> Answer
   {
-    let registerValue = try await store.runIncomingTransfer(from: request.origin, receive).registerValue
+    // The coordinator may own no copy, and only an owner knows what its file system can store.
+    if request.changesHistory(versionRules()) { try request.checkFitsVersions(in: store) }
+    let received = try await store.runIncomingTransfer(from: request.origin, receive)
+    let value = received.registerValue
     return Answer(
-      .stored(request.key, checksum: registerValue.checksum, created: true), receivedBytes: registerValue.valueBytes)
+      .stored(request.key, checksum: value.checksum, created: true, digests: received.digests),
+      receivedBytes: value.valueBytes)
   }
 
   private func receiveInChain(

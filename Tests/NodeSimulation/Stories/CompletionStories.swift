@@ -1,0 +1,60 @@
+import KVCore
+import SimulationSupport
+
+extension Story {
+  /// The completion of an upload survives the faults of owners that are composing its value. The first three hosts own
+  /// every key, and the client uses a fourth.
+  static let ofCompletions = [
+    Story("completion-owner-killed", relayCount: 1) { world in
+      for victim in 0..<3 { try await world.completeBothKinds(during: .kill, of: victim) }
+    },
+    Story("completion-owner-stalls", relayCount: 1) { try await $0.completeBothKinds(during: .stall, of: 2) },
+    Story("completion-owner-fails", with: [.disks], relayCount: 1) { world in
+      for victim in 0..<3 {
+        try await world.completeBothKinds(during: world.driver.draw { $0.pick(SlowTransfer.Fault.drawn) }, of: victim)
+      }
+    },
+    Story("completion-no-owner-composes", relayCount: 1) { world in
+      try await world.withBothKindsOfUpload(through: NodeWorld.completingHost, world.completeAfterBrokenConnections)
+    },
+  ]
+}
+
+extension NodeWorld {
+  fileprivate static let completingHost = 3
+  /// The completion must end during a fault of this length, because the fault might never end.
+  private static let faultSeconds = 25.0
+
+  fileprivate func completeBothKinds(during fault: SlowTransfer.Fault, of victim: Int) async throws {
+    try await withBothKindsOfUpload(through: Self.completingHost) { upload in
+      let disk = try await self.disk(of: upload.key, on: hosts[victim])
+      let trap = holdCompositions()
+      async let completed = (reply: upload.completion(), endSeconds: driver.seconds)
+      try await awaitComposition(trap, by: Self.completingHost)
+      let faultEndSeconds = driver.seconds + Self.faultSeconds
+      async let faultEnded: Void = cause(fault, on: hosts[victim], disk, for: Self.faultSeconds)
+      await pause(0.01)
+      trap.release()
+      try await faultEnded
+      let (reply, endSeconds) = await completed
+      guard endSeconds < faultEndSeconds else { throw Violation("a completion waits for an owner after a \(fault)") }
+      try await check(upload, reply)
+    }
+    _ = try await awaitRest()
+  }
+
+  fileprivate func completeAfterBrokenConnections(_ upload: ReadyUpload) async throws {
+    let trap = holdCompositions()
+    async let reply = upload.completion()
+    try await awaitComposition(trap, by: Self.completingHost)
+    trap.lose()
+    try await check(upload, reply)
+  }
+
+  private func check(_ upload: ReadyUpload, _ reply: Reply) async throws {
+    guard reply.outcome == .done else { throw Violation("a completion fails: \(reply.status ?? 0) \(reply.text)") }
+    let stored = try await ask("GET", upload.key, at: Self.completingHost).body
+    guard stored == Values.bytes(of: ReadyUpload.value) else { throw Violation("a completion has stored wrong bytes") }
+    try await ask("DELETE", upload.key, at: Self.completingHost)
+  }
+}
