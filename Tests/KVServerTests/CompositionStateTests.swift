@@ -61,7 +61,10 @@ struct CompositionStateTests {
       CopyResult.Outcome.staged(ValueChecksum(high: 3, low: 4), digests: nil)
     )
     #expect(try !judge([other, same], earlierCount: 2).isSettled)
-    #expect(throws: Failure.self) { try judge([other, same, Self.down], earlierCount: 2).outcome.get() }
+    let failure = #expect(throws: Failure.self) {
+      try judge([other, same, Self.lacking], earlierCount: 2).outcome.get()
+    }
+    #expect(failure?.kind == .storeFailed, "a relaying host of an earlier release streams the sources only after a 500")
     let composed = try judge([other, same, Self.staged], earlierCount: 2).outcome.get()
     #expect(composed.digests != nil && composed.holders.map(\.name) == ["node2", "node3"])
   }

@@ -23,7 +23,7 @@ extension LargeValues {
       return try await stream(composition, request)
     }
     do throws(ExchangeError) { return try await singleFiles.write(request, bytes: text) } catch {
-      if let itself, error.kind == .conflict, let answer = try await replaceFields(itself, request) { return answer }
+      if let itself, error.callsForStreaming, let answer = try await replaceFields(itself, request) { return answer }
       let lacksRoom = error.kind == .diskFull && maySplit && composition.byteCount > PartSize.splitBytesMin
       guard lacksRoom || error.callsForStreaming else { throw error }
       return try await stream(composition, request)

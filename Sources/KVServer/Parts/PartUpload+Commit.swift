@@ -85,17 +85,17 @@ extension PartUpload {
     return .stored(record.key, checksum: sums.checksum, created: created, digests: sums.digests, version: version)
   }
 
-  /// Asks the key's owners to compose one file from the parts, which are stored in the key's slot.
-  func commitFile(_ request: ValueRequest) async throws(ExchangeError) -> Response {
+  /// Stores parts of the request's slot as one file. The owners compose it if they can, and else the parts are streamed.
+  func store(_ parts: [ValuePart], as request: ValueRequest) async throws(ExchangeError) -> Response {
     var composed = request
     composed.options.peerOperation = .compose
     do throws(ExchangeError) {
-      return try await values.write(composed, bytes: Composition(of: record.parts).encoded).response
+      return try await values.write(composed, bytes: Composition(of: parts).encoded).response
     } catch {
       guard error.callsForStreaming else { throw error }
     }
-    let streamed = request.withStreamedBody(record.offset)
-    return try await values.withBody(of: record.parts.map(SourceFile.init), about: subject) {
+    let streamed = request.withStreamedBody(parts.reduce(0) { $0 + $1.offsets.count })
+    return try await values.withBody(of: parts.map(SourceFile.init), about: subject) {
       body throws(ExchangeError) in try await values.write(streamed, &body).response
     }
   }

@@ -64,7 +64,7 @@ extension PartUpload {
     -> Response
   {
     if record.phase != .listing, isInKeySlot, isOneFile(record.offset) {
-      do throws(ExchangeError) { return try await commitFile(put) } catch {
+      do throws(ExchangeError) { return try await store(record.parts, as: put) } catch {
         // The parts are already stored, so a part list needs no further space.
         guard error.kind == .diskFull, PartSpread.isPossible(in: values.current.value),
           record.offset > PartSize.splitBytesMin

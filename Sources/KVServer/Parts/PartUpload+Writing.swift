@@ -230,10 +230,8 @@ extension PartUpload {
       fragments.allSatisfy({ $0.name.key.slot == first.name.key.slot })
     else { return }
     let name = await PartName.search(at: first.name.key.slot, for: record.handle)
-    var request = try partRequest(name)
-    request.options.peerOperation = .compose
-    let answer = try? await values.answer(request, bytes: Composition(of: fragments).encoded)
-    guard case .stored(_, let checksum?, _, _, _)? = answer?.response else { return }
+    let request = try partRequest(name)
+    guard case .stored(_, let checksum?, _, _, _)? = try? await store(fragments, as: request) else { return }
     let joined = ValuePart(name, offsets: first.offsets.lowerBound..<last.offsets.upperBound, checksum: checksum)
     try await change { $0.add(joined) }
   }

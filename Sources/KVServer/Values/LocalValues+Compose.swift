@@ -132,8 +132,7 @@ extension ExchangeError {
   /// Whether no owner could compose a value from its own files, so that the caller should stream the sources instead.
   var callsForStreaming: Bool { kind == .conflict || isCausedByDamagedSource }
 
-  /// Whether an owner failed to compose a value from its own files, which other owners may hold intact. Nothing was
-  /// stored.
+  /// Whether a source could not be read or copied, although other owners may hold it intact. Nothing was stored.
   var isCausedByDamagedSource: Bool {
     guard case .refused(let failure) = self else { return false }
     return failure.kind == .storeFailed && failure.outcome == WriteOutcome.none

@@ -6,7 +6,7 @@ import KVStore
 import KVWire
 
 /// Coordinates a PUT whose value several owners compose from their own files. The node that does so need not be one of
-/// them, and touches no disk, so the request outlives the failure of any one owner.
+/// them, and stages nothing itself, so the request outlives the failure of any one owner.
 extension ReplicatedValues {
   /// Asks the owners to compose the value, and then to vote on it. An owner that has not composed it fetches it.
   func putComposed(_ request: ValueRequest, as blob: BlobID, to view: View, _ body: inout RequestBody)

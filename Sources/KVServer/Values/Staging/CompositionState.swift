@@ -51,7 +51,9 @@ struct CompositionState {
   func outcome(of results: [CopyResult], about subject: String) -> Result<Composed, Failure> {
     if let refusal = finalRefusal(results) { return .failure(refusal.withNothingWritten) }
     if let composed = composed(results) { return .success(composed) }
-    let reason = results.compactMap(\.failure).first { [.conflict, .storeFailed].contains($0.kind) }
+    // A source is not reported as missing if an owner of an earlier release has found it.
+    let kinds: [Failure.Kind] = results.contains(where: \.isStaged) ? [.storeFailed] : [.conflict, .storeFailed]
+    let reason = kinds.lazy.compactMap { kind in results.first { $0.failure?.kind == kind }?.failure }.first
     return .failure((reason ?? Failure(.storeFailed, "\(subject): no owner has composed it")).withNothingWritten)
   }
 
