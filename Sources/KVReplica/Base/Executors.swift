@@ -77,7 +77,8 @@ package struct Executors: Sendable {
     let lanes = Lanes([network])
     (connections, transfers, relays, self.network) = (lanes, lanes, lanes, network)
     (self.disk, arrivals, self.sync, self.closer) = (disk, Lanes([disk]), sync, closer)
-    (probe, externalCalls, digests) = (disk, disk, DigestThreads(on: disk))
+    // Digests of bytes in memory must not wait for a disk that hangs.
+    (probe, externalCalls, digests) = (disk, disk, DigestThreads(on: network))
   }
 
   /// Returns the executors for an additional disk, with separate threads for all work that this disk can block. Its
