@@ -68,10 +68,7 @@ struct ReplicatedValues: Sendable {
   ) async throws(ExchangeError) -> FileOutcome {
     try await checkEarly(request, cluster)
     if let view = stagingView(of: request, cluster) {
-      let blob: BlobID
-      do throws(ExchangeError) { blob = try await newBlobID(request) } catch {
-        return .done(try await relayPut(request, after: error, cluster, &body))
-      }
+      let blob = try await newBlobID(request)
       if request.options.isComposed { return .done(try await putComposed(request, as: blob, to: view, &body)) }
       return try await putStreamed(request, as: blob, to: view, &body)
     }
@@ -110,24 +107,24 @@ struct ReplicatedValues: Sendable {
   nonisolated(nonsending) private func putElsewhere(
     _ request: ValueRequest, _ cluster: Cluster, _ body: inout RequestBody
   ) async throws(ExchangeError) -> Answer? {
+    let refusal: Failure
     do throws(StoreError) {
       try await local.store.freeSpace.checkCapacity(
         for: max(request.storedBytes ?? 0, request.options.requiredFreeBytes ?? 0), of: request.key)
       return nil
     } catch {
-      return try await relayPut(request, after: .refused(error.failure(request.operation, request.key)), cluster, &body)
+      refusal = error.failure(request.operation, request.key)
     }
+    guard mustAvoidOwnDisk(request),
+      let answer = try await ask(otherOwners(of: request, cluster), request, cluster, &body)
+    else { throw .refused(refusal) }
+    return answer
   }
 
-  /// Relays a PUT that this node's disk has refused to another owner, or throws the refusal.
-  nonisolated(nonsending) private func relayPut(
-    _ request: ValueRequest, after refusal: ExchangeError, _ cluster: Cluster, _ body: inout RequestBody
-  ) async throws(ExchangeError) -> Answer {
-    // The node that relayed the request tries the next owner itself.
-    guard request.relayMark == nil, cluster.topology.layout?.isReplicated == true,
-      let answer = try await ask(otherOwners(of: request, cluster), request, cluster, &body)
-    else { throw refusal }
-    return answer
+  /// Returns whether this node has to find a way around a fault of its disk. A node that has relayed the request tries
+  /// the next owner itself.
+  private func mustAvoidOwnDisk(_ request: ValueRequest) -> Bool {
+    request.relayMark == nil && current.value.topology.layout?.isReplicated == true
   }
 
   func otherOwners(of request: ValueRequest, _ cluster: Cluster) -> [Peer] {
@@ -136,18 +133,21 @@ struct ReplicatedValues: Sendable {
       .compactMap(cluster.topology.peer(of:))
   }
 
+  /// Returns an ID from this disk's counter, or a random one if this host is outside the layout or its disk cannot
+  /// record the counter.
   nonisolated(nonsending) func newBlobID(_ request: ValueRequest) async throws(ExchangeError) -> BlobID {
-    // Hosts outside the layout share one member number, so only chance can keep their IDs apart.
-    if current.value.topology.ownMember == nil {
-      return BlobID(member: Member(0), counter: .random(in: 1 << 62..<1 << 63))
+    if current.value.topology.ownMember != nil {
+      do throws(SystemError) {
+        let stamp = try await local.store.nextSoleOwnerBallot()
+        return BlobID(member: stamp.member, counter: stamp.counter)
+      } catch {
+        guard mustAvoidOwnDisk(request) else {
+          throw .refused(StoreError.failed(error).failure(request.operation, request.key).withNothingWritten)
+        }
+      }
     }
-    do throws(SystemError) {
-      let stamp = try await local.store.nextSoleOwnerBallot()
-      return BlobID(member: stamp.member, counter: stamp.counter)
-    } catch {
-      // Nothing was done, so the host that has relayed the request may ask the next owner.
-      throw .refused(StoreError.failed(error).failure(request.operation, request.key).withNothingWritten)
-    }
+    // All of these IDs have the same member number, so only chance keeps them apart.
+    return BlobID(member: Member(0), counter: .random(in: 1 << 62..<1 << 63))
   }
 
   func push(as blob: BlobID) -> BlobPush { BlobPush(blob, relay.peers, coordinator.backgroundTasks, current) }

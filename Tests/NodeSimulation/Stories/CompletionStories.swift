@@ -3,7 +3,7 @@ import SimulationSupport
 
 extension Story {
   /// The completion of an upload survives the faults of owners that are composing its value. The first three hosts own
-  /// every key, and the client uses a fourth.
+  /// every key, and in most stories the client uses a fourth.
   static let ofCompletions = [
     Story("completion-owner-killed", relayCount: 1) { world in
       for victim in 0..<3 { try await world.completeBothKinds(during: .kill, of: victim) }
@@ -14,6 +14,7 @@ extension Story {
         try await world.completeBothKinds(during: world.driver.draw { $0.pick(SlowTransfer.Fault.drawn) }, of: victim)
       }
     },
+    Story("completion-own-directory-fails") { try await $0.withBothKindsOfUpload($0.completeWithoutDataDirectory) },
     Story("completion-no-owner-composes", relayCount: 1) { world in
       try await world.withBothKindsOfUpload(through: NodeWorld.completingHost, world.completeAfterBrokenConnections)
     },
@@ -51,10 +52,23 @@ extension NodeWorld {
     try await check(upload, reply)
   }
 
+  /// Each restart of node2 raises its ballot counter. node1 cannot record such counters, and so runs out of its own.
+  fileprivate func completeWithoutDataDirectory(_ upload: ReadyUpload) async throws {
+    async let faultEnded: Void = cause(.failingDisk, on: hosts[0], hosts[0].dataDisk, for: Self.faultSeconds)
+    for _ in 0..<3 {
+      try await cause(.restart, on: hosts[1], hosts[1].dataDisk, for: 2)
+      try await reach("a write succeeds") { await client.send("PUT", "other", [], [1], to: 1).outcome == .done }
+    }
+    try await ask("DELETE", "other", at: 1)
+    let reply = await upload.completion()
+    try await faultEnded
+    try await check(upload, reply)
+  }
+
   private func check(_ upload: ReadyUpload, _ reply: Reply) async throws {
     guard reply.outcome == .done else { throw Violation("a completion fails: \(reply.status ?? 0) \(reply.text)") }
-    let stored = try await ask("GET", upload.key, at: Self.completingHost).body
+    let stored = try await ask("GET", upload.key, at: 1).body
     guard stored == Values.bytes(of: ReadyUpload.value) else { throw Violation("a completion has stored wrong bytes") }
-    try await ask("DELETE", upload.key, at: Self.completingHost)
+    try await ask("DELETE", upload.key, at: 1)
   }
 }
