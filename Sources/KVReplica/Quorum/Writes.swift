@@ -12,20 +12,20 @@ package struct Writes: Sendable {
   package struct Command: Sendable {
     package let key: Key
     package let registerValue: RegisterValue
-    /// The bytes of a small value. If nil, any bytes are staged on the `holder`.
+    /// The bytes of a small value. If nil, any bytes are staged on the `holders`.
     package let content: SmallContent?
     package let preconditions: Preconditions
     /// The change of the key's versions, as in `WriteCommand`.
     package let change: VersionChange?
-    /// The owner from which the others can fetch the staged bytes; nil for this node.
-    package let holder: Member?
+    /// The owners that have staged the bytes, with the best source first. Empty if only this node has.
+    package let holders: [Member]
 
     package init(
       key: Key, registerValue: RegisterValue, content: SmallContent?, preconditions: Preconditions,
-      change: VersionChange?, holder: Member? = nil
+      change: VersionChange?, holders: [Member] = []
     ) {
       (self.key, self.registerValue, self.content, self.preconditions) = (key, registerValue, content, preconditions)
-      (self.change, self.holder) = (change, holder)
+      (self.change, self.holders) = (change, holders)
     }
 
     var isDeletion: Bool { registerValue.kind == .deletion }
@@ -71,7 +71,9 @@ package struct Writes: Sendable {
     var report = WriteReport.moved(mayBeWritten: mayBeWritten)
     let slow = coordinator.acceptors.peers.slow.members(of: layout)
     let view = layout.view(of: order.key.slot)
-    for owner in view.voters.putting(last: slow) where !layout.lost.contains(owner) {
+    // An owner that has failed to stage the bytes may have a hanging disk that is not known to be slow yet.
+    let suspect = order.holders.isEmpty ? [] : view.voters.filter { !order.holders.contains($0) }
+    for owner in view.voters.putting(last: slow).putting(last: suspect) where !layout.lost.contains(owner) {
       switch await ask(owner, order, layout, own, mayBeWritten) {
       case .report(.notWritten): report = .notWritten
       // The next coordinator may reach an owner that this one could not.
@@ -92,7 +94,7 @@ package struct Writes: Sendable {
   ) async -> CommandReply {
     if owner == own {
       guard layouts.mayVote else { return .notAsked }
-      let bytes = Coordinator.Bytes(source: order.holder ?? owner, content: order.content)
+      let bytes = Coordinator.Bytes(source: order.holders.first ?? owner, content: order.content)
       return .report(await run(order, layout, bytes, mayBeWritten: mayBeWritten))
     }
     let cluster = current.value
@@ -100,7 +102,7 @@ package struct Writes: Sendable {
     // A disk that has left the layout cannot be named as a source. It has pushed the bytes to the owners.
     var asked = WriteCommand(
       epoch: layout.groups[order.key.slot.group].epoch, key: order.key, registerValue: order.registerValue,
-      source: order.holder ?? own ?? owner, content: order.content, conditions: order.preconditions.lines,
+      source: order.holders.first ?? own ?? owner, content: order.content, conditions: order.preconditions.lines,
       mayAlreadyBeApplied: mayBeWritten,
       change: order.change)
     asked.understandsOwnersFull = coordinator.acceptors.reportsFullDisks(owner, cluster)

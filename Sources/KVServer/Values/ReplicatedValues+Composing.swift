@@ -26,8 +26,8 @@ extension ReplicatedValues {
         blob: blob, kind: .value, valueBytes: composition.byteCount,
         committedAtNanoseconds: await storageTime(of: composition, request), checksum: composed.checksum,
         request: request.token)
-      let holder = firstVoter(among: relay.peers.health.order(composed.holders), of: request.key)
-      let written = try await write(value, nil, request, heldBy: holder)
+      let holders = voters(among: relay.peers.health.order(composed.holders), of: request.key)
+      let written = try await write(value, nil, request, heldBy: holders)
       if !written.isNew { push.discard(request) }
       return written.answer(to: request, ReceivedValue(registerValue: value, digests: composed.digests))
     } catch {

@@ -64,10 +64,10 @@ extension ReplicatedValues {
   ) async throws(ExchangeError) -> Answer {
     let request = transfer.request
     let bytes = value.valueBytes <= SmallContent.bytesMax ? transfer.read(\.window.allBytes) : nil
-    let holder = firstVoter(among: transfer.holders, of: request.key)
+    let holders = voters(among: transfer.holders, of: request.key)
     var view = transfer.read(\.view)
     let content = bytes.map { SmallContent(bytes: $0, fields: fields) }
-    let written = try await write(value, content, request, heldBy: holder) { cluster in
+    let written = try await write(value, content, request, heldBy: holders) { cluster in
       // Owners that the key has gained since then get the bytes now, because a fetch during the round would delay it.
       guard let next = cluster.topology.layout?.view(of: request.key.slot), next != exchange(&view, with: next) else {
         return

@@ -152,11 +152,11 @@ struct ReplicatedValues: Sendable {
 
   func push(as blob: BlobID) -> BlobPush { BlobPush(blob, relay.peers, coordinator.backgroundTasks, current) }
 
-  /// Returns the first of these owners that is still a voter of the key.
-  func firstVoter(among peers: [Peer], of key: Key) -> Member? {
+  /// Returns those of these owners that are still voters of the key, in the same order.
+  func voters(among peers: [Peer], of key: Key) -> [Member] {
     let topology = current.value.topology
     let voters = topology.layout?.view(of: key.slot).voters ?? []
-    return peers.lazy.compactMap { peer in voters.first { topology.peer(of: $0) == peer } }.first
+    return peers.compactMap { peer in voters.first { topology.peer(of: $0) == peer } }
   }
 
   /// Refuses a PUT whose condition fails already, before its bytes are sent.
@@ -241,9 +241,9 @@ struct ReplicatedValues: Sendable {
   }
 
   /// Writes if the condition holds. A DELETE without a value changes nothing. `prepare` is called before each round.
-  /// `holder` is an owner that has staged the bytes, if this node has not.
+  /// `holders` are the owners that have staged the bytes, unless only this node has.
   nonisolated(nonsending) func write(
-    _ registerValue: RegisterValue, _ content: SmallContent?, _ request: ValueRequest, heldBy holder: Member? = nil,
+    _ registerValue: RegisterValue, _ content: SmallContent?, _ request: ValueRequest, heldBy holders: [Member] = [],
     preparing prepare: (Cluster) async -> Void = { _ in }
   ) async throws(ExchangeError) -> WriteResult {
     // The terms also cause an owner that has no rules yet to fetch them.
@@ -251,7 +251,7 @@ struct ReplicatedValues: Sendable {
     let isPlain = terms == VersioningOptions() && !request.changesHistory(local.versionRules())
     let order = Writes.Command(
       key: request.key, registerValue: registerValue, content: content, preconditions: request.preconditions,
-      change: isPlain ? nil : .write(terms), holder: holder)
+      change: isPlain ? nil : .write(terms), holders: holders)
     switch await writes.decide(order, preparing: prepare) {
     case .done(let existed): return WriteResult(existed: existed)
     case .versioned(let record, let isNew):

@@ -18,6 +18,13 @@ extension Story {
     Story(
       "upload-outlasts-disks", with: [.readme],
       .upload(through: 0, [(.timedOutDisk, 0), (.timedOutDisk, 1), (.kill, 2)])),
+    Story(
+      "upload-ends-beside-hanging-disk", with: [.disks], relayCount: 1,
+      { world in
+        // The restart raises the ballots, so that an owner must write to its disk before it can run the vote.
+        try await world.judge(
+          (0..<3).map { .upload(through: relayHost, [(.restart, ($0 + 1) % 3), (.timedOutDisk, $0)]) })
+      }),
     Story("upload-own-directory-fails", .upload(through: 0, [(.failingDisk, 0), (.kill, 1)])),
     Story("upload-own-directory-hangs", .upload(through: 0, [(.hangingDisk, 0)])),
     Story("upload-through-relay", .upload(through: relayHost, [(.kill, 0), (.kill, 1), (.kill, 2)])),
