@@ -133,6 +133,18 @@ struct UploadStateTests {
     #expect(model.upload.failure(about: "PUT k", grace: .seconds(5), at: Self.now)?.kind == .diskFull)
   }
 
+  @Test func stalledOwnerDoesNotCountTowardsTheQuorum() {
+    var model = Model(chain: [])
+    model.upload.drop(2)
+    model.read([UInt8](repeating: 1, count: 100_000))
+    for index in [0, 0] { model.step(index) }
+    for (seconds, lacksQuorum) in [(1, false), (3, true)] {
+      let now = Self.now.advanced(by: .seconds(seconds))
+      model.upload.review(health: [.healthy, .healthy, .slow], Limits(), at: now) { _ in false }
+      #expect(model.upload.lacksQuorum == lacksQuorum)
+    }
+  }
+
   @Test func stalledOwnerIsDroppedOnlyIfOthersSuffice() {
     var model = Model(chain: [])
     model.read([UInt8](repeating: 1, count: 100_000))

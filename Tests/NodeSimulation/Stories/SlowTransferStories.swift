@@ -25,6 +25,7 @@ extension Story {
         try await world.judge(
           (0..<3).map { .upload(through: relayHost, [(.restart, ($0 + 1) % 3), (.timedOutDisk, $0)]) })
       }),
+    Story("upload-needs-slow-owner") { try await $0.uploadBesideSlowHost() },
     Story("upload-own-directory-fails", .upload(through: 0, [(.failingDisk, 0), (.kill, 1)])),
     Story("upload-own-directory-hangs", .upload(through: 0, [(.hangingDisk, 0)])),
     Story("upload-through-relay", .upload(through: relayHost, [(.kill, 0), (.kill, 1), (.kill, 2)])),
@@ -78,6 +79,23 @@ extension Story {
 }
 
 extension NodeWorld {
+  /// node3 has dropped out, and is too slow to be offered the value again. Then node2 stalls.
+  fileprivate func uploadBesideSlowHost() async throws {
+    await calmNetwork()
+    try await slowDownLastHost()
+    let (slow, bytes) = (SlowClient(client: client, host: 0, key: "value"), [UInt8](repeating: 7, count: 200_000))
+    async let ended = (hasSucceeded: (try? await slow.upload(bytes, in: .http)) != nil, seconds: driver.seconds)
+    await pause(2)
+    try await cause(.failingDisk, on: hosts[2], hosts[2].dataDisk, for: 3)
+    await pause(1)
+    slow.pace.allowRest()
+    await hosts[1].stall(for: 15)
+    let stallEndSeconds = driver.seconds
+    let (hasSucceeded, seconds) = await ended
+    guard hasSucceeded, seconds < stallEndSeconds else { throw Violation("an upload waits for a stalled owner") }
+    network.slowDown(nil)
+  }
+
   /// Every owner accepts the request for the rest, and then fails to send a byte. The relay must not ask them forever.
   fileprivate func downloadUnreadableValue(through host: Int) async throws {
     try await beginSlowTransfers()

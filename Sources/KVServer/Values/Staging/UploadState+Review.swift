@@ -18,6 +18,7 @@ extension UploadState {
     health: [PeerHealth.State], _ limits: Limits, at now: Instant, isSlow: (WaitMeter.Sample) -> Bool
   ) {
     if chain.contains(where: { health[$0] != .healthy }) || isChainSlow(at: now, isSlow) { chain = [] }
+    for index in receivers.indices { receivers[index].isStalled = stall(of: index, at: now) > Self.lagMax }
     for index in receivers.indices where [.following, .direct].contains(receivers[index].phase) {
       let stall = stall(of: index, at: now)
       // A host that has lost its power closes no connection, and a slow upload fills no buffer that would reveal it.
@@ -32,7 +33,8 @@ extension UploadState {
   }
 
   private func stall(of index: Int, at now: Instant) -> Duration {
-    receivers[index].position < window.end ? now.since(receivers[index].movedAt) : .zero
+    let receiver = receivers[index]
+    return receiver.position < window.end || receiver.phase == .sent ? now.since(receiver.movedAt) : .zero
   }
 
   private mutating func isChainSlow(at now: Instant, _ isSlow: (WaitMeter.Sample) -> Bool) -> Bool {

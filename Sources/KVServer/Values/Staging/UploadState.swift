@@ -44,6 +44,8 @@ struct UploadState {
     var sourceChangeCount = 0
     var sourcesSentAt: Instant?
     var lag = ReceiverLag()
+    /// Whether the owner has neither taken nor confirmed its bytes for some time, as of the last review.
+    var isStalled = false
     /// How often the owner has joined since the client sent its last byte.
     var lateJoinCount = 0
     /// Why the owner last dropped out, if it gave a reason.
@@ -177,7 +179,7 @@ struct UploadState {
     guard neededCount != nil else { return .wait }
     let isFollowing = receiver.phase == .following
     if receiver.position == window.end, let trailers {
-      receivers[index].phase = .sent
+      (receivers[index].phase, receivers[index].movedAt) = (.sent, now)
       return .finish(isFollowing ? .end(at: window.end) : nil, trailers: trailers)
     }
     guard isFollowing else {
@@ -218,8 +220,9 @@ struct UploadState {
     view.isQuorum(receivers.filter(isCounted).compactMap(\.member))
   }
 
-  /// Whether the upload needs an owner that is out or spared.
-  var lacksQuorum: Bool { !isQuorum { $0.isLive || $0.phase == .offered } }
+  /// Whether the upload needs an owner that is out or spared. A stalled owner does not count, because it is dropped only
+  /// once another has taken its place.
+  var lacksQuorum: Bool { !isQuorum { $0.isLive && !$0.isStalled || $0.phase == .offered } }
 
   /// Returns whether a voter is in one of the phases.
   func hasVoter(in phases: Phase...) -> Bool { receivers.contains { $0.member != nil && phases.contains($0.phase) } }
