@@ -150,11 +150,19 @@ package final class Coordinator: Sendable {
     await talk.awaitLaggards()
   }
 
+  /// Returns the ballot for an attempt, after the backoff. Returns nil if this disk cannot record the ballot. If other
+  /// owners can run the round instead, a hanging disk is given only as long as their votes would be.
   nonisolated(nonsending) func ballot(above highest: Ballot, _ attempt: Int) async -> Ballot? {
     if attempt > 1 {
       let most = Self.pauseMicroseconds << min(attempt, 8)
       _ = await IOExecutor.current.wait(until: .after(.microseconds(Int.random(in: most / 2...most))))
     }
-    return await store.ballot(above: highest)
+    let cluster = current.value
+    guard cluster.topology.layout?.isReplicated == true else { return await store.ballot(above: highest) }
+    if let ballot = store.votes.ballotWithoutIO(above: highest) { return ballot }
+    let (own, timeout) = (cluster.topology.ownMember, cluster.limits.connectTimeout)
+    return await backgroundTasks.complete([nil], about: own, within: timeout) { [store] _ in
+      await store.ballot(above: highest)
+    }[0]
   }
 }

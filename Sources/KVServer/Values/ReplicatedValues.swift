@@ -115,16 +115,11 @@ struct ReplicatedValues: Sendable {
     } catch {
       refusal = error.failure(request.operation, request.key)
     }
-    guard mustAvoidOwnDisk(request),
+    // The node that relayed the request tries the next owner itself.
+    guard request.relayMark == nil, cluster.topology.layout?.isReplicated == true,
       let answer = try await ask(otherOwners(of: request, cluster), request, cluster, &body)
     else { throw .refused(refusal) }
     return answer
-  }
-
-  /// Returns whether this node has to find a way around a fault of its disk. A node that has relayed the request tries
-  /// the next owner itself.
-  private func mustAvoidOwnDisk(_ request: ValueRequest) -> Bool {
-    request.relayMark == nil && current.value.topology.layout?.isReplicated == true
   }
 
   func otherOwners(of request: ValueRequest, _ cluster: Cluster) -> [Peer] {
@@ -133,21 +128,22 @@ struct ReplicatedValues: Sendable {
       .compactMap(cluster.topology.peer(of:))
   }
 
-  /// Returns an ID from this disk's counter, or a random one if this host is outside the layout or its disk cannot
-  /// record the counter.
+  /// Returns an ID from this disk's counter. The ID is random if this host is outside the layout, or if the counter
+  /// would first have to be recorded on this disk although other owners can store the write without it.
   nonisolated(nonsending) func newBlobID(_ request: ValueRequest) async throws(ExchangeError) -> BlobID {
-    if current.value.topology.ownMember != nil {
-      do throws(SystemError) {
-        let stamp = try await local.store.nextSoleOwnerBallot()
-        return BlobID(member: stamp.member, counter: stamp.counter)
-      } catch {
-        guard mustAvoidOwnDisk(request) else {
-          throw .refused(StoreError.failed(error).failure(request.operation, request.key).withNothingWritten)
-        }
+    let topology = current.value.topology
+    let ballot: Ballot?
+    if topology.ownMember == nil {
+      ballot = nil
+    } else if topology.layout?.isReplicated == true {
+      ballot = local.store.votes.nextSoleOwnerBallotWithoutIO()
+    } else {
+      do throws(SystemError) { ballot = try await local.store.nextSoleOwnerBallot() } catch {
+        throw .refused(StoreError.failed(error).failure(request.operation, request.key).withNothingWritten)
       }
     }
-    // All of these IDs have the same member number, so only chance keeps them apart.
-    return BlobID(member: Member(0), counter: .random(in: 1 << 62..<1 << 63))
+    // All random IDs have the same member number, so only chance keeps them apart.
+    return BlobID(member: ballot?.member ?? Member(0), counter: ballot?.counter ?? .random(in: 1 << 62..<1 << 63))
   }
 
   func push(as blob: BlobID) -> BlobPush { BlobPush(blob, relay.peers, coordinator.backgroundTasks, current) }

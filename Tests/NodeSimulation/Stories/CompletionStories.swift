@@ -15,6 +15,11 @@ extension Story {
       }
     },
     Story("completion-own-directory-fails") { try await $0.withBothKindsOfUpload($0.completeWithoutDataDirectory) },
+    Story("completion-own-disk-hangs", with: [.disks]) { world in
+      for host in 0..<3 {
+        try await world.withBothKindsOfUpload(through: host) { try await world.complete($0, whileDisksHangOn: host) }
+      }
+    },
     Story("completion-no-owner-composes", relayCount: 1) { world in
       try await world.withBothKindsOfUpload(through: NodeWorld.completingHost, world.completeAfterBrokenConnections)
     },
@@ -62,6 +67,19 @@ extension NodeWorld {
     try await ask("DELETE", "other", at: 1)
     let reply = await upload.completion()
     try await faultEnded
+    try await check(upload, reply)
+  }
+
+  /// The restarts raise another host's ballot counter. The hanging disk cannot record such a counter, and so can issue
+  /// neither a ballot nor an ID for the writes of the upload's record.
+  fileprivate func complete(_ upload: ReadyUpload, whileDisksHangOn host: Int) async throws {
+    let other = hosts[(host + 1) % 3]
+    for _ in 0..<2 { try await cause(.restart, on: other, other.dataDisk, for: 2) }
+    let faultEndSeconds = driver.seconds + Self.faultSeconds
+    async let faultEnded: Void = hosts[host].hangStoringDisks(for: Self.faultSeconds)
+    let reply = await upload.completion()
+    guard driver.seconds < faultEndSeconds else { throw Violation("a completion waits for a disk of its host") }
+    await faultEnded
     try await check(upload, reply)
   }
 
