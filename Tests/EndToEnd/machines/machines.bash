@@ -260,14 +260,18 @@ attach_disks() {
 
 # new_disks NODE SIZE: the same for a machine that is off.
 new_disks() {
-  local number point
-  for number in 1 2; do
-    point=$(rig bay "$1")/disk$number
-    if mountpoint -q "$point"; then umount "$point"; fi
-    rm -f "$BATS_FILE_TMPDIR/$1-$number.img"
-    mkfs.ext4 -q -F -m 0 -b 4096 "$BATS_FILE_TMPDIR/$1-$number.img" "$2"
-    mount --mkdir -o loop "$BATS_FILE_TMPDIR/$1-$number.img" "$point"
-  done
+  new_disk "$1" 1 "$2"
+  new_disk "$1" 2 "$2"
+}
+
+# new_disk NODE NUMBER SIZE: mounts an empty file system as the machine's /mnt/diskNUMBER.
+new_disk() {
+  local point image=$BATS_FILE_TMPDIR/$1-$2.img
+  point=$(rig bay "$1")/disk$2
+  if mountpoint -q "$point"; then umount "$point"; fi
+  rm -f "$image"
+  mkfs.ext4 -q -F -m 0 -b 4096 "$image" "$3"
+  mount --mkdir -o loop "$image" "$point"
 }
 
 # let_root_in NODE: with the key of the file `key`, which root has on all machines.

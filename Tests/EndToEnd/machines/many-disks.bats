@@ -33,7 +33,7 @@ teardown() { note_failure node1; }
 prepare_host() {
   local number
   rig poweroff "$1"
-  for number in 1 2 3; do new_disk "$1" "$number"; done
+  for number in 1 2 3; do new_disk "$1" "$number" 300M; done
   rig start "$1"
   rig install "$1" "$KVNODE_DEB" "$KVCTL_DEB"
   [ "$1" = node1 ] || return 0
@@ -43,13 +43,6 @@ prepare_host() {
 
 # point NODE NUMBER: where this host sees the machine's /mnt/diskNUMBER.
 point() { echo "$(rig bay "$1")/disk$2"; }
-
-# new_disk NODE NUMBER
-new_disk() {
-  rm -f "$BATS_FILE_TMPDIR/$1-$2.img"
-  mkfs.ext4 -q -F -m 0 -b 4096 "$BATS_FILE_TMPDIR/$1-$2.img" 300M
-  mount_disk "$1" "$2" "$2"
-}
 
 # mount_disk NODE IMAGE NUMBER
 mount_disk() { mount --mkdir -o loop "$BATS_FILE_TMPDIR/$1-$2.img" "$(point "$1" "$3")"; }
@@ -67,7 +60,7 @@ is_at_rest() { on node1 timeout 300 kvctl status --wait; }
   patiently disk_is node1/2 failed
   clients_go_on
   patiently umount "$(point node1 2)"
-  new_disk node1 2
+  new_disk node1 2 300M
   on node1 sh -ec "$(snippet docs/disks.md 'The host stays healthy')"
   is_at_rest
   has_property node1 MainPID "$pid"
@@ -119,7 +112,7 @@ is_at_rest() { on node1 timeout 300 kvctl status --wait; }
 
 @test "a pulled disk is given up, while another host adds one and removes one" {
   "$here/../helpers/fakes/cut_disk.py" "$(point node3 1)"
-  new_disk node1 4
+  new_disk node1 4 300M
   on node1 sh -ec "$(snippet docs/disks.md 'Run these commands on')"
   on node1 timeout 300 sh -ec "$(snippet docs/disks.md 'To move the values off')"
   umount "$(point node1 1)"

@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# Rolling restarts of a cluster with three copies on four machines, while slow uploads and downloads run.
+# Rolling restarts and a failed disk in a cluster with three copies on four machines, while slow uploads and downloads run.
 
 # bats file_tags=slow
 
@@ -125,4 +125,19 @@ has_cut_off_transfers() { [[ $(journal "$1" --unit=kvnode.service) == *'transfer
     fails has_cut_off_transfers "$node"
     await_healthy_cluster
   done
+}
+
+@test "transfers survive a restart, then the loss of a disk of the asked host, and then another restart" {
+  local point
+  point=$(rig bay node4)/disk2
+  start_slow_transfers node4 one two three
+  on node1 systemctl restart kvnode.service
+  await_healthy_cluster
+  "$here/../helpers/fakes/cut_disk.py" "$point"
+  eventually umount "$point"
+  new_disk node4 2 1500M
+  on node4 sh -ec "$(snippet docs/disks.md 'The host stays healthy')"
+  await_healthy_cluster
+  on node2 systemctl restart kvnode.service
+  finish_slow_transfers node3 one two three
 }
