@@ -6,9 +6,14 @@ import KVLinux
 import KVReplica
 import KVStore
 
-/// The other disks of this host, as sources of a listing's parts.
+/// The disks of this host, as sources of a listing's parts.
 protocol DiskListing: Sendable {
   func page(_ request: ListRequest, of disk: Peer, _ cluster: Cluster) async throws(ExchangeError) -> ListPage
+  /// Runs a request to this node's own store so that the caller can stop waiting for it, as for any other owner.
+  func askOwnStore<Part: Sendable>(
+    about subject: String, within timeout: Duration, _ cluster: Cluster,
+    _ request: @escaping @Sendable () async throws(ExchangeError) -> Part
+  ) async throws(ExchangeError) -> Part
 }
 
 /// Lists keys: this node's own from its store, merged with the other nodes' if a client asks.

@@ -77,13 +77,20 @@ struct ReplicatedListing: Sendable {
 
   func part(_ request: ListRequest, of host: String) async -> Part {
     do throws(ExchangeError) {
-      if host == cluster.configuration.nodeName { return .success(try await listing.part(request, cluster)) }
+      if host == cluster.configuration.nodeName { return .success(try await ownPart(request)) }
       guard let peer = cluster.topology.peer(named: host) else {
         throw .refused(Failure(.unavailable, "LIST: the address of \(host) is not known"))
       }
       return .success(try await listing.page(request, of: peer, cluster))
     } catch {
       return .failure(error)
+    }
+  }
+
+  private func ownPart(_ request: ListRequest) async throws(ExchangeError) -> ListPage {
+    guard let local = listing.local else { return try await listing.part(request, cluster) }
+    return try await local.askOwnStore(about: "LIST", within: cluster.limits.idleTimeout, cluster) {
+      () async throws(ExchangeError) in try await listing.part(request, cluster)
     }
   }
 

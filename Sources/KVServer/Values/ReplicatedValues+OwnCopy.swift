@@ -10,19 +10,30 @@ extension ReplicatedValues {
   /// Serves a part from the local copy, or from another owner if the local disk does not open it in time. Returns nil
   /// if that yields no copy.
   func answerWithPart(_ request: ValueRequest, _ cluster: Cluster, _ body: inout RequestBody) async -> Answer? {
-    let opened = Mailbox<Answer?>()
-    guard !request.isFromNode, cluster.topology.layout?.isReplicated == true,
-      relay.peers.calls.start(
-        atDisk: 0, cluster.limits, { opened.put(try? await local.answer(request, with: .copy(nil))) })
-    else { return try? await local.answer(request, with: .copy(nil)) }
-    guard case .message(let answer) = await opened.next(until: .after(RelayAttempts.stallMax)) else {
+    do throws(ExchangeError) { return try await answerWithOwnCopy(request, nil, mayGiveUp: true, cluster) } catch {
+      guard error.kind == .unavailable else { return nil }
       return try? await ask(otherOwners(of: request, cluster), request, cluster, &body)
+    }
+  }
+
+  /// Serves the local copy if it has this blob ID, or any local copy if `blob` is nil. With `mayGiveUp`, the request
+  /// fails as `unavailable` if the disk stalls, so that the caller can ask another owner.
+  nonisolated(nonsending) func answerWithOwnCopy(
+    _ request: ValueRequest, _ blob: BlobID?, mayGiveUp: Bool, _ cluster: Cluster
+  ) async throws(ExchangeError) -> Answer? {
+    let answer: Answer?
+    if mayGiveUp, request.relayMark == nil, cluster.topology.layout?.isReplicated == true {
+      answer = try await relay.local.askOwnStore(about: request.subject, within: RelayAttempts.stallMax, cluster) {
+        () async throws(ExchangeError) in try await local.answer(request, with: .copy(blob))
+      }
+    } else {
+      answer = try await local.answer(request, with: .copy(blob))
     }
     return answer.map { addingFailover(to: $0, request, cluster) }
   }
 
   /// Replaces the answer's file with a `DiskValue`, so that another owner sends the rest if the disk fails or hangs.
-  func addingFailover(to answer: Answer, _ request: ValueRequest, _ cluster: Cluster) -> Answer {
+  private func addingFailover(to answer: Answer, _ request: ValueRequest, _ cluster: Cluster) -> Answer {
     guard case .file(let file, let offsets) = answer.value, !request.isFromNode,
       cluster.topology.layout?.isReplicated == true,
       let own = cluster.topology.ownMember.flatMap(cluster.topology.peer(of:))

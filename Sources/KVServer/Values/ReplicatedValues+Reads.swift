@@ -19,9 +19,7 @@ extension ReplicatedValues {
   func getAnyCopy(_ request: ValueRequest, _ cluster: Cluster, _ body: inout RequestBody) async throws(ExchangeError)
     -> Answer?
   {
-    if let answer = try await local.answer(request, with: .copy(nil)) {
-      return addingFailover(to: answer, request, cluster)
-    }
+    if let answer = try await answerWithOwnCopy(request, nil, mayGiveUp: false, cluster) { return answer }
     // The node that relayed the request tries the next owner itself.
     guard request.relayMark == nil else { return nil }
     do throws(ExchangeError) {
@@ -44,13 +42,13 @@ extension ReplicatedValues {
         throw .refused(.absent(request.operation, request.key))
       }
       if let own = cluster.topology.ownMember, holders.contains(own) {
+        // A running upload reads its record through internal requests, and must not wait for this disk.
+        let (blob, mayGiveUp) = (held.registerValue.blob, request.options.isInternal && holders != [own])
         do throws(ExchangeError) {
-          if let answer = try await self.local.answer(request, with: .copy(held.registerValue.blob)) {
-            return addingFailover(to: answer, request, cluster)
-          }
+          if let answer = try await answerWithOwnCopy(request, blob, mayGiveUp: mayGiveUp, cluster) { return answer }
         } catch {
           // Another owner may have the copy that this disk cannot read.
-          guard case .refused(let failure) = error, failure.kind == .storeFailed, holders != [own] else { throw error }
+          guard [.storeFailed, .unavailable].contains(error.kind), holders != [own] else { throw error }
         }
       }
       if let answer = try await relay(held, of: holders, request, cluster, &body) { return answer }

@@ -90,7 +90,11 @@ extension ValueService {
   private func part(_ request: SlotsRequest, of name: String, _ cluster: Cluster) async throws(ExchangeError)
     -> SlotsResponse
   {
-    if name == cluster.configuration.nodeName { return try await ownSlots(request, cluster) }
+    if name == cluster.configuration.nodeName {
+      return try await relay.local.askOwnStore(about: Self.subject, within: cluster.limits.idleTimeout, cluster) {
+        () async throws(ExchangeError) in try await self.ownSlots(request, cluster)
+      }
+    }
     guard let peer = cluster.topology.peer(named: name) else {
       throw .refused(Failure(.unavailable, "\(Self.subject): the address of \(name) is not known"))
     }

@@ -28,6 +28,10 @@ extension Story {
     Story("upload-needs-slow-owner") { try await $0.uploadBesideSlowHost() },
     Story("upload-own-directory-fails", .upload(through: 0, [(.failingDisk, 0), (.kill, 1)])),
     Story("upload-own-directory-hangs", .upload(through: 0, [(.hangingDisk, 0)])),
+    Story("upload-parts-own-directory-hangs") { world in
+      let dialects: [SlowTransfer.Dialect] = [.multipart, .resumable, .split, .splitStream]
+      try await world.judge(dialects.map { .upload($0, through: 0, [(.restart, 1), (.hangingDisk, 0)]) })
+    },
     Story("upload-through-relay", .upload(through: relayHost, [(.kill, 0), (.kill, 1), (.kill, 2)])),
     Story(
       "upload-beside-moves", with: [.readme],

@@ -1,4 +1,5 @@
 import KVCore
+import KVLinux
 import KVReplica
 import Logging
 
@@ -38,6 +39,21 @@ final class LocalDisks: DiskListing {
       await Result(of: { () async throws(ExchangeError) in try await request(visit.disk.files) })
     }
     return try outcome.mapError { recordFailure(visit.addingDiskName($0), link) }.get()
+  }
+
+  func askOwnStore<Part: Sendable>(
+    about subject: String, within timeout: Duration, _ cluster: Cluster,
+    _ request: @escaping @Sendable () async throws(ExchangeError) -> Part
+  ) async throws(ExchangeError) -> Part {
+    // A separate task could outlive the store of a disk of `Disks=`, whose callers limit their wait themselves.
+    guard cluster.configuration.nodeName == cluster.topology.hostName else { return try await request() }
+    let outcome = Mailbox<Result<Part, ExchangeError>>()
+    guard peers.calls.start(atDisk: 0, cluster.limits, { outcome.put(await Result(of: request)) }),
+      case .message(let result) = await outcome.next(until: .after(timeout))
+    else {
+      throw .refused(Failure(.unavailable, "\(subject): the disk of \(cluster.topology.hostName) does not respond"))
+    }
+    return try result.get()
   }
 
   /// Counts and logs a disk's error. The client may never see the error, because another owner is tried next.
