@@ -11,30 +11,8 @@ extension VersionedValues {
   /// The maximum number of underlying pages that are read for one page of versions, if most of their entries are
   /// hidden.
   private static let pagesMax = 32
-
-  /// The versions of one key, as far as they were listed.
-  private struct ListedVersions {
-    let key: [UInt8]
-    var current: ListedValue?
-    var olds: [VersionID: ListedValue] = [:]
-
-    /// Adds an entry from the listing of old versions and delete markers.
-    mutating func add(_ value: ListedValue, _ number: VersionID?) {
-      if let number = number ?? value.versionRecord.flatMap({ $0.replacedAtMilliseconds == nil ? nil : $0.number }) {
-        olds[number] = value
-        // A value that predates versioning has been given a version ID since the first listing.
-        if let first = current, first.versionRecord == nil, value.versionRecord?.isNull == true,
-          (first.checksum, first.modifiedAt) == (value.checksum, value.modifiedAt)
-        {
-          current = nil
-        }
-      } else if let first = exchange(&current, with: value), let number = first.versionRecord?.number {
-        // The marker was written after the first listing, and the value that it replaced may not be among the old
-        // versions yet.
-        olds[number] = first
-      }
-    }
-  }
+  /// How often a pair of pages is read again because a concurrent deletion may have hidden a version.
+  private static let rereadsMax = 4
 
   func list(_ request: VersionListRequest) async throws(ExchangeError) -> VersionPage {
     guard !request.delimiter.contains(where: { $0 <= 2 }) else {
@@ -60,12 +38,13 @@ extension VersionedValues {
     return ListPageBuilder.firstName(behind: group).map(VersionCursor.start)
   }
 
-  private func extend(_ page: inout VersionPage, from: VersionCursor, _ request: VersionListRequest)
-    async throws(ExchangeError)
+  /// Reads a page of current values, and then a page of old versions and delete markers.
+  private func pages(from: VersionCursor, count: Int, _ request: VersionListRequest) async throws(ExchangeError)
+    -> (currents: ListPage, olds: ListPage)
   {
     var (ofValues, ofOlds) = (request.ofValues, request.oldVersionsRequest(from: from))
     // One extra entry shows whether this page is the last, and another may be the key at which the previous page ended.
-    let limit = max(request.limit - page.count, 16) + 2
+    let limit = max(count, 16) + 2
     (ofValues.from, ofValues.limit, ofOlds.limit) = (Array(from.key.prefix(Key.bytesMax)), limit, limit)
     let oneKey = request.listsExactKeyOnly ? try? Key(request.prefix) : nil
     var (currents, olds) = (ListPage(entries: [], next: nil), ListPage(entries: [], next: nil))
@@ -78,12 +57,25 @@ extension VersionedValues {
     if ofOlds.prefix.count <= Key.bytesMax {
       olds = try await singleFiles.oldVersions(ofOlds).withWholeValues
     }
+    return (currents, olds)
+  }
+
+  private func extend(_ page: inout VersionPage, from: VersionCursor, _ request: VersionListRequest)
+    async throws(ExchangeError)
+  {
+    let count = request.limit - page.count
+    var (currents, olds) = try await pages(from: from, count: count, request)
+    var entries = VersionListEntry.merged(currents, olds)
+    for _ in 0..<Self.rereadsMax where entries.contains(where: \.isIncomplete) {
+      (currents, olds) = try await pages(from: from, count: count, request)
+      entries = VersionListEntry.merged(currents, olds)
+    }
     let end = [currents.next.map(VersionCursor.start), olds.next.map(VersionCursor.init(oldVersionsName:))]
       .compactMap(\.self).min()
     page.next = end
     var last = from
     let currentGroups = Set(currents.entries.compactMap { if case .group(let prefix) = $0 { prefix } else { nil } })
-    for entry in Self.merged(currents, olds) where end.map({ .start(of: entry.key) < $0 }) ?? true {
+    for entry in entries where end.map({ .start(of: entry.key) < $0 }) ?? true {
       guard case .history(let history) = entry else {
         guard page.count < request.limit else { return page.next = last }
         // S3 does not show a common prefix that contains only hidden versions.
@@ -125,41 +117,6 @@ extension VersionedValues {
       guard page.count == 0, let next = page.next else { return page }
       request.from = next
     }
-  }
-
-  /// An entry of the merged listing: the versions of one key, or a common prefix.
-  private enum Entry {
-    case history(ListedVersions)
-    case group([UInt8])
-
-    var key: [UInt8] {
-      switch self {
-      case .history(let history): history.key
-      case .group(let prefix): prefix
-      }
-    }
-  }
-
-  private static func merged(_ currents: ListPage, _ olds: ListPage) -> [Entry] {
-    var (histories, groups) = ([[UInt8]: ListedVersions](), Set<[UInt8]>())
-    for entry in currents.entries {
-      switch entry {
-      case .group(let prefix): groups.insert(prefix)
-      case .value(let value): histories[value.key] = ListedVersions(key: value.key, current: value)
-      }
-    }
-    for entry in olds.entries {
-      guard case .value(var value) = entry else {
-        groups.insert(Key.unescaped(oldVersionsName: entry.name))
-        continue
-      }
-      guard let (key, number) = (try? Key(value.key))?.clientKeyAndVersion else { continue }
-      value.key = key.bytes
-      if let number { value.addVersionRecordIfMissing(number) }
-      histories[key.bytes, default: ListedVersions(key: key.bytes)].add(value, number)
-    }
-    return (histories.values.map(Entry.history) + groups.map(Entry.group))
-      .sorted { $0.key.lexicographicallyPrecedes($1.key) }
   }
 
   private func versions(_ history: ListedVersions, _ request: VersionListRequest) async throws(ExchangeError)
