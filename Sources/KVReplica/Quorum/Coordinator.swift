@@ -46,6 +46,8 @@ package final class Coordinator: Sendable {
     var fullOwners: [Member] = []
     /// The write's first proposal, if an owner may have accepted it.
     var proposal: Proposal?
+    /// Whether the round has ended because this disk did not record its ballot.
+    var lacksBallot = false
 
     init(outcome: Round.Outcome, mayBeWritten: Bool) {
       self.outcome = outcome
@@ -53,9 +55,10 @@ package final class Coordinator: Sendable {
     }
 
     /// Creates the result of a round. Without an `outcome`, the round could not continue.
-    fileprivate init(_ round: Round, _ talk: RoundTransport, outcome: Round.Outcome? = nil) {
+    fileprivate init(_ round: Round, _ talk: RoundTransport, outcome: Round.Outcome? = nil, lacksBallot: Bool = false) {
       self.init(outcome: outcome ?? (round.mayBeWritten ? .unknown : .notWritten), mayBeWritten: round.mayBeWritten)
       (fullOwners, proposal) = (talk.fullOwners, round.mayBeWritten ? round.proposal : nil)
+      self.lacksBallot = lacksBallot
     }
   }
 
@@ -74,13 +77,15 @@ package final class Coordinator: Sendable {
   }
 
   /// Runs a round under `layout`, after any other round of this node for the key has finished. `bytes` locates the
-  /// value to write. `mayBeWritten` and `proposal` describe the write's earlier rounds.
+  /// value to write. `mayBeWritten` and `proposal` describe the write's earlier rounds. `ballotTimeout` limits each
+  /// wait for this disk to record a ballot.
   nonisolated(nonsending) package func run(
     _ purpose: Round.Purpose, _ key: Key, _ layout: Layout, _ bytes: Bytes = .none, mayBeWritten: Bool = false,
-    proposal: Proposal? = nil
+    proposal: Proposal? = nil, ballotTimeout: Duration? = nil
   ) async -> Result {
     await keyLocks.withLock(of: key) {
-      await runWhileLocked(purpose, key, layout, bytes, mayBeWritten: mayBeWritten, proposal: proposal)
+      await runWhileLocked(
+        purpose, key, layout, bytes, mayBeWritten: mayBeWritten, proposal: proposal, ballotTimeout: ballotTimeout)
     } ?? Result(outcome: mayBeWritten ? .unknown : .notWritten, mayBeWritten: mayBeWritten)
   }
 
@@ -93,7 +98,7 @@ package final class Coordinator: Sendable {
 
   nonisolated(nonsending) private func runWhileLocked(
     _ purpose: Round.Purpose, _ key: Key, _ layout: Layout, _ bytes: Bytes, mayBeWritten: Bool,
-    proposal: Proposal? = nil
+    proposal: Proposal? = nil, ballotTimeout: Duration? = nil
   ) async -> Result {
     // A disk that may have been restored must not reuse a ballot. The caller retries after `.moved`.
     guard layouts.mayVote else { return Result(outcome: .moved, mayBeWritten: mayBeWritten) }
@@ -116,7 +121,9 @@ package final class Coordinator: Sendable {
       }
       switch effects.removeFirst() {
       case .wantBallot(let highest, let attempt):
-        guard !talk.lacksSpace, let ballot = await ballot(above: highest, attempt) else { return Result(round, talk) }
+        guard !talk.lacksSpace, let ballot = await ballot(above: highest, attempt, within: ballotTimeout) else {
+          return Result(round, talk, lacksBallot: !talk.lacksSpace)
+        }
         isLastAttempt = attempt == Round.attemptsMax
         effects += round.step(.begin(ballot))
       case .send(let request, let members):
@@ -150,19 +157,18 @@ package final class Coordinator: Sendable {
     await talk.awaitLaggards()
   }
 
-  /// Returns the ballot for an attempt, after the backoff. Returns nil if this disk cannot record the ballot. If other
-  /// owners can run the round instead, a hanging disk is given only as long as their votes would be.
-  nonisolated(nonsending) func ballot(above highest: Ballot, _ attempt: Int) async -> Ballot? {
+  /// Returns the ballot for an attempt, after the backoff. Returns nil if this disk fails to record the ballot, or does
+  /// not do so within `timeout`.
+  nonisolated(nonsending) func ballot(above highest: Ballot, _ attempt: Int, within timeout: Duration?) async -> Ballot?
+  {
     if attempt > 1 {
       let most = Self.pauseMicroseconds << min(attempt, 8)
       _ = await IOExecutor.current.wait(until: .after(.microseconds(Int.random(in: most / 2...most))))
     }
-    let cluster = current.value
-    guard cluster.topology.layout?.isReplicated == true else { return await store.ballot(above: highest) }
+    guard let timeout else { return await store.ballot(above: highest) }
     if let ballot = store.votes.ballotWithoutIO(above: highest) { return ballot }
-    let (own, timeout) = (cluster.topology.ownMember, cluster.limits.connectTimeout)
-    return await backgroundTasks.complete([nil], about: own, within: timeout) { [store] _ in
-      await store.ballot(above: highest)
+    return await backgroundTasks.complete([nil], about: current.value.topology.ownMember, within: timeout) {
+      [store] _ in await store.ballot(above: highest)
     }[0]
   }
 }

@@ -31,6 +31,9 @@ struct HistoryChange {
   var mayBeWritten: Bool
   /// The ballot of the first attempt that an owner may have accepted; nil if another coordinator has tried first.
   var triedBallot: Ballot?
+  /// The limit on each wait for this disk to record a ballot, and whether the change has ended for lack of one.
+  let ballotTimeout: Duration?
+  var lacksBallot = false
   /// The keys for which this attempt has written a tombstone.
   var deleted: [Key] = []
 
@@ -42,7 +45,10 @@ struct HistoryChange {
     var fullOwners: [Member] = []
     while failedCount < Round.attemptsMax, spentCount < Self.preliminaryBallotsMax {
       guard coordinator.mayVote else { return .moved(mayBeWritten: mayBeWritten) }
-      guard let ballot = await coordinator.ballot(above: highest, failedCount + 1) else { break }
+      guard let ballot = await coordinator.ballot(above: highest, failedCount + 1, within: ballotTimeout) else {
+        lacksBallot = true
+        break
+      }
       let registers = HistoryBallot(
         coordinator: coordinator, layout: layout, ballot: ballot, isRemoving: isRemoving)
       (highest, deleted) = (ballot, [])
@@ -63,7 +69,7 @@ struct HistoryChange {
         }
       }
     }
-    if !mayBeWritten, await hasNoRoomForRecord() { return .declined(.fieldsTooLarge) }
+    if !mayBeWritten, !lacksBallot, await hasNoRoomForRecord() { return .declined(.fieldsTooLarge) }
     // An owner that abstains may be able to vote in a moment.
     if hasAbstention { return .moved(mayBeWritten: mayBeWritten) }
     return .undecided(mayBeWritten: mayBeWritten, fullOwners: fullOwners)

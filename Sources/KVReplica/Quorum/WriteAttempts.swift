@@ -10,6 +10,10 @@ struct WriteAttempts {
   var proposal: Proposal?
   /// The first ballot of a `HistoryChange` that an owner may have accepted.
   var historyBallot: Ballot?
+  /// How long the coordinator's disk may take to record a ballot. Nil unless another owner can take over the write.
+  var ballotTimeout: Duration?
+  /// Whether the last attempt has ended because that disk did not record its ballot.
+  var lacksBallot = false
 
   /// Returns whether there is evidence from an attempt under `first` that is still valid under `latest`.
   func canResume(_ slot: Slot, from first: Layout, under latest: Layout) -> Bool {

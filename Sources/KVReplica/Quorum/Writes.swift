@@ -95,7 +95,13 @@ package struct Writes: Sendable {
     if owner == own {
       guard layouts.mayVote else { return .notAsked }
       let bytes = Coordinator.Bytes(source: order.holders.first ?? owner, content: order.content)
-      return .report(await run(order, layout, bytes, mayBeWritten: mayBeWritten))
+      var attempts = WriteAttempts(mayBeWritten: mayBeWritten)
+      // If this disk hangs, the next owner takes over, as it does from any other owner that is silent.
+      if layout.view(of: order.key.slot).voters.count > 1 {
+        attempts.ballotTimeout = current.value.limits.connectTimeout
+      }
+      let report = await run(order, layout, bytes, &attempts)
+      return attempts.lacksBallot && attempts.mayBeWritten ? .silence : .report(report)
     }
     let cluster = current.value
     guard let peer = cluster.topology.peer(of: owner), hasReportedRecently(owner, layout) else { return .notAsked }
@@ -129,7 +135,8 @@ package struct Writes: Sendable {
       key: order.key, registerValue: order.registerValue, content: order.content, preconditions: preconditions,
       change: order.change)
     let bytes = Coordinator.Bytes(source: order.source, content: order.content)
-    let report = await run(mine, layout, bytes, mayBeWritten: order.mayAlreadyBeApplied)
+    var attempts = WriteAttempts(mayBeWritten: order.mayAlreadyBeApplied)
+    let report = await run(mine, layout, bytes, &attempts)
     guard case .ownersFull(_, let mayBeWritten) = report, !order.understandsOwnersFull else { return .written(report) }
     return .written(.undecided(mayBeWritten: mayBeWritten))
   }
@@ -137,9 +144,8 @@ package struct Writes: Sendable {
   /// Coordinates a write on this node. If the layout changes after an owner may have accepted the write, this node
   /// continues under the new layout, because only it has the evidence to prove that the write was not chosen.
   nonisolated(nonsending) private func run(
-    _ order: Command, _ layout: Layout, _ bytes: Coordinator.Bytes, mayBeWritten: Bool
+    _ order: Command, _ layout: Layout, _ bytes: Coordinator.Bytes, _ attempts: inout WriteAttempts
   ) async -> WriteReport {
-    var attempts = WriteAttempts(mayBeWritten: mayBeWritten)
     let report = await attempt(order, layout, bytes, &attempts)
     guard case .moved(mayBeWritten: true) = report else { return report }
     // The host that has delegated the write waits twice as long.
@@ -173,7 +179,9 @@ package struct Writes: Sendable {
       return (present != nil || !isDeletion) && condition.holds(present)
     }
     let result = await coordinator.run(
-      purpose, order.key, layout, bytes, mayBeWritten: attempts.mayBeWritten, proposal: attempts.proposal)
+      purpose, order.key, layout, bytes, mayBeWritten: attempts.mayBeWritten, proposal: attempts.proposal,
+      ballotTimeout: attempts.ballotTimeout)
+    attempts.lacksBallot = result.lacksBallot
     (attempts.mayBeWritten, attempts.proposal) = (result.mayBeWritten, attempts.proposal ?? result.proposal)
     switch result.outcome {
     case .refused(let held?) where held.registerValue.versionRecord != nil:
@@ -199,8 +207,10 @@ package struct Writes: Sendable {
       var change = HistoryChange(
         coordinator: coordinator, layout: layout, command: order, bytes: bytes, key: key,
         policy: versionPolicy(of: key), mayLackRules: mayLackRules, passedTime: { settings.clusterTimeLowerBound },
-        mayBeWritten: attempts.mayBeWritten, triedBallot: attempts.historyBallot)
+        mayBeWritten: attempts.mayBeWritten, triedBallot: attempts.historyBallot,
+        ballotTimeout: attempts.ballotTimeout)
       let report = await change.run()
+      attempts.lacksBallot = change.lacksBallot
       (attempts.mayBeWritten, attempts.historyBallot) = (change.mayBeWritten, change.triedBallot)
       return report
     } ?? .undecided(mayBeWritten: attempts.mayBeWritten)

@@ -6,7 +6,7 @@ import SimulationSupport
 struct Story: Sendable {
   static let all =
     ofSyncs + ofCounts + ofMoves + ofDamage + ofAbsentOwners + ofLostSettings + ofRestores + ofVersions
-    + ofSlowTransfers + ofCompletions + ofAborts + ofVotes
+    + ofSlowTransfers + ofCompletions + ofHangingCoordinators + ofAborts + ofVotes
     + ofInterruptions + ofBadFiles + ofFailingDisks + ofRefills + ofNewGoals + ofKeyLogs + ofChains + ofOwnerOrder
     + ofRetries + ofSlowOwners + ofExpiry + ofRequests + ofImports + ofSecondSites + ofSizes + ofJoining
 
