@@ -39,7 +39,7 @@ package struct Ballot: Hashable, Comparable, Sendable {
 
 /// Identifies the bytes of one upload. Copies with equal IDs have equal bytes, wherever they are stored.
 package struct BlobID: Hashable, Sendable {
-  /// The member that received the upload.
+  /// The member that received the upload, or 0 for a host outside the layout.
   package let member: Member
   /// A number that is unique for that member.
   package let counter: UInt64

@@ -9,7 +9,8 @@ import KVStore
 /// The disks of this host, as sources of a listing's parts.
 protocol DiskListing: Sendable {
   func page(_ request: ListRequest, of disk: Peer, _ cluster: Cluster) async throws(ExchangeError) -> ListPage
-  /// Runs a request to this node's own store so that the caller can stop waiting for it, as for any other owner.
+  /// Runs a request to this node's own store so that the caller can stop waiting for it, as for any other owner. A disk
+  /// of `Disks=` runs it without a timeout.
   func askOwnStore<Part: Sendable>(
     about subject: String, within timeout: Duration, _ cluster: Cluster,
     _ request: @escaping @Sendable () async throws(ExchangeError) -> Part

@@ -4,8 +4,8 @@ import KVLinux
 import KVReplica
 import KVStore
 
-/// Keeps a client's download independent of the data directory, as `DiskCall` does for the disks of `Disks=`. A node
-/// that has relayed a request fails over by itself, so these functions leave its requests unchanged.
+/// Keeps downloads and internal reads independent of the data directory, as `DiskCall` does for the disks of `Disks=`.
+/// A node that has relayed a request fails over by itself, so these functions leave its requests unchanged.
 extension ReplicatedValues {
   /// Serves a part from the local copy, or from another owner if the local disk does not open it in time. Returns nil
   /// if that yields no copy.

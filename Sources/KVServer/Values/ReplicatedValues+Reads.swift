@@ -41,17 +41,7 @@ extension ReplicatedValues {
       guard let (held, holders) = try await chosen(request, cluster), held.registerValue.kind == .value else {
         throw .refused(.absent(request.operation, request.key))
       }
-      if let own = cluster.topology.ownMember, holders.contains(own) {
-        // A running upload reads its record through internal requests, and must not wait for this disk.
-        let (blob, mayGiveUp) = (held.registerValue.blob, request.options.isInternal && holders != [own])
-        do throws(ExchangeError) {
-          if let answer = try await answerWithOwnCopy(request, blob, mayGiveUp: mayGiveUp, cluster) { return answer }
-        } catch {
-          // Another owner may have the copy that this disk cannot read.
-          guard [.storeFailed, .unavailable].contains(error.kind), holders != [own] else { throw error }
-        }
-      }
-      if let answer = try await relay(held, of: holders, request, cluster, &body) { return answer }
+      if let answer = try await answer(with: held, of: holders, request, cluster, &body) { return answer }
       // A client has replaced the value since the quorum read.
       if attempt < Self.promptAttemptsMax { continue }
       guard await IOExecutor.current.wait(until: .after(Self.attemptPause), interruptible: true) == .timedOut else {
@@ -59,6 +49,29 @@ extension ReplicatedValues {
       }
     }
     throw .refused(Failure(.unavailable, "\(request.subject): too many concurrent writes; try again"))
+  }
+
+  /// Serves the chosen value from this disk, or else from another owner. Returns nil if no owner has it any more.
+  nonisolated(nonsending) private func answer(
+    with held: AcceptedValue, of holders: [Member], _ request: ValueRequest, _ cluster: Cluster,
+    _ body: inout RequestBody
+  ) async throws(ExchangeError) -> Answer? {
+    if let own = cluster.topology.ownMember, holders.contains(own) {
+      // A running upload reads its record through internal requests, and must not wait for this disk.
+      let (blob, mayGiveUp) = (held.registerValue.blob, request.options.isInternal && holders != [own])
+      do throws(ExchangeError) {
+        if let answer = try await answerWithOwnCopy(request, blob, mayGiveUp: mayGiveUp, cluster) { return answer }
+      } catch {
+        if mayGiveUp, error.kind == .unavailable {
+          if let answer = try? await relay(held, of: holders, request, cluster, &body) { return answer }
+          // This disk may only be slow.
+          return try await answerWithOwnCopy(request, blob, mayGiveUp: false, cluster)
+        }
+        // Another owner may have the copy that this disk cannot read.
+        guard error.kind == .storeFailed, holders != [own] else { throw error }
+      }
+    }
+    return try await relay(held, of: holders, request, cluster, &body)
   }
 
   /// Serves the chosen value from another owner. Returns nil if no owner has it any more.

@@ -128,8 +128,8 @@ struct ReplicatedValues: Sendable {
       .compactMap(cluster.topology.peer(of:))
   }
 
-  /// Returns an ID from this disk's counter. The ID is random if this host is outside the layout, or if the counter
-  /// would first have to be recorded on this disk although other owners can store the write without it.
+  /// Returns an ID with this disk's next counter. A random counter, far above those, is used if this host is outside
+  /// the layout, or if this disk would have to record the counter first although the write does not need the disk.
   nonisolated(nonsending) func newBlobID(_ request: ValueRequest) async throws(ExchangeError) -> BlobID {
     let topology = current.value.topology
     let ballot: Ballot?
@@ -142,8 +142,8 @@ struct ReplicatedValues: Sendable {
         throw .refused(StoreError.failed(error).failure(request.operation, request.key).withNothingWritten)
       }
     }
-    // All random IDs have the same member number, so only chance keeps them apart.
-    return BlobID(member: ballot?.member ?? Member(0), counter: ballot?.counter ?? .random(in: 1 << 62..<1 << 63))
+    if let ballot { return BlobID(member: ballot.member, counter: ballot.counter) }
+    return BlobID(member: topology.ownMember ?? Member(0), counter: .random(in: 1 << 62..<1 << 63))
   }
 
   func push(as blob: BlobID) -> BlobPush { BlobPush(blob, relay.peers, coordinator.backgroundTasks, current) }

@@ -11,7 +11,8 @@ extension VersionedValues {
   /// The maximum number of underlying pages that are read for one page of versions, if most of their entries are
   /// hidden.
   private static let pagesMax = 32
-  /// How often a pair of pages is read again because a concurrent deletion may have hidden a version.
+  /// How often a pair of pages is read again because a concurrent deletion may have hidden a version. The last pair is
+  /// used as it is, so that owners that keep disagreeing about a key cannot stall the listing.
   private static let rereadsMax = 4
 
   func list(_ request: VersionListRequest) async throws(ExchangeError) -> VersionPage {
