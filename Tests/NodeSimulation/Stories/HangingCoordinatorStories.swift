@@ -5,16 +5,19 @@ extension Story {
   /// A write succeeds although the disks of the host that the client asks have just begun to hang.
   static let ofHangingCoordinators = [
     Story("coordinator-hangs", with: [.disks]) { world in
+      try await world.ask("PUT", "value", [0], at: 0)
       try await world.writeThroughHangingHosts {
+        // After a read, the disk can promise a ballot from memory.
+        try await world.ask("GET", "value", at: $0)
+      } by: {
         await world.client.send("PUT", "value", [], [1], to: $0).outcome == .done
       }
       try await world.ask("DELETE", "value", at: 0)
     },
     Story("coordinator-of-versions-hangs", with: [.disks, .interruptions]) { world in
       try await world.beginVersions()
-      try await world.writeThroughHangingHosts {
-        try await world.versions.put(world.versions.storyKeys[0], at: $0).result == .done
-      }
+      let key = world.versions.storyKeys[0]
+      try await world.writeThroughHangingHosts(by: { try await world.versions.put(key, at: $0).result == .done })
     },
   ]
 }
@@ -25,10 +28,14 @@ extension NodeWorld {
 
   /// Restarts raise a host's ballot counter, which the hanging disk cannot record. Depending on which host that is, it
   /// outbids either the write's PREPARE, or its ACCEPT after another owner has accepted.
-  fileprivate func writeThroughHangingHosts(_ write: (Int) async throws -> Bool) async throws {
+  fileprivate func writeThroughHangingHosts(
+    after prepare: (Int) async throws -> Void = { _ in }, by write: (Int) async throws -> Bool
+  ) async throws {
     await calmNetwork()
-    for host in 0..<3 {
-      for other in hosts.prefix(3) where other.index != host {
+    for offset in [2, 1] {
+      for host in 0..<3 {
+        let other = hosts[(host + offset) % 3]
+        try await prepare(host)
         for _ in 0..<2 { try await cause(.restart, on: other, other.dataDisk, for: 2) }
         let endSeconds = driver.seconds + Self.hangSeconds
         async let hangEnded: Void = hosts[host].hangStoringDisks(for: Self.hangSeconds)
