@@ -33,7 +33,7 @@ package final class Coordinator: Sendable {
 
   /// The outcome of a round, with details about the owners.
   package struct Result: Sendable {
-    package let outcome: Round.Outcome
+    package private(set) var outcome: Round.Outcome
     /// Whether some owner may have accepted the write, if the outcome is uncertain.
     let mayBeWritten: Bool
     /// The owners that have voted for the outcome without having its bytes.
@@ -54,11 +54,22 @@ package final class Coordinator: Sendable {
       self.mayBeWritten = mayBeWritten
     }
 
-    /// Creates the result of a round. Without an `outcome`, the round could not continue.
-    fileprivate init(_ round: Round, _ talk: RoundTransport, outcome: Round.Outcome? = nil, lacksBallot: Bool = false) {
-      self.init(outcome: outcome ?? (round.mayBeWritten ? .unknown : .notWritten), mayBeWritten: round.mayBeWritten)
+    /// Creates the result of a round that could not continue.
+    fileprivate init(_ round: Round, _ talk: RoundTransport, lacksBallot: Bool = false) {
+      self.init(outcome: round.mayBeWritten ? .unknown : .notWritten, mayBeWritten: round.mayBeWritten)
       (fullOwners, proposal) = (talk.fullOwners, round.mayBeWritten ? round.proposal : nil)
       self.lacksBallot = lacksBallot
+    }
+
+    /// Creates the result of a round that has finished.
+    fileprivate init(
+      _ round: Round, _ talk: RoundTransport, _ outcome: Round.Outcome, isLastAttempt: Bool, unsupplied: [Member: Int]
+    ) {
+      self.init(round, talk)
+      // An owner that abstains may be able to vote in a moment.
+      let hasGivenUp = outcome == .notWritten || outcome == .unknown && isLastAttempt
+      self.outcome = hasGivenUp && talk.hasAbstention ? .moved : outcome
+      (withoutBytes, wasOutbid, self.unsupplied) = (round.withoutBytes, talk.wasOutbid, unsupplied)
     }
   }
 
@@ -139,11 +150,7 @@ package final class Coordinator: Sendable {
         talk.giveUpSilentOwners()
       case .finish(let outcome):
         if case .chosen(let held) = outcome { await complete(held, of: key, isWrite: purpose.write != nil, &talk) }
-        // An owner that abstains may be able to vote in a moment.
-        let hasGivenUp = outcome == .notWritten || outcome == .unknown && isLastAttempt
-        var result = Result(round, talk, outcome: hasGivenUp && talk.hasAbstention ? .moved : outcome)
-        (result.withoutBytes, result.wasOutbid, result.unsupplied) = (round.withoutBytes, talk.wasOutbid, unsupplied)
-        return result
+        return Result(round, talk, outcome, isLastAttempt: isLastAttempt, unsupplied: unsupplied)
       }
     }
   }
