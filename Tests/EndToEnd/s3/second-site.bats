@@ -292,7 +292,10 @@ race_while_disk_fails() {
   stores_do fill_many photos 150 10
   follow photos/ --keep 2s
   await_complete
+  # A running follower might see only a few deletions at first, and their keep time might end before it has seen many.
+  kill_followers
   other del -r photos/ --yes
+  start_follower photos
   eventually 60 says 'the first site has deleted many keys' kvctl status
   curl --silent --fail "$SOURCE/photos/?list&versions" | jq -r '.versions | reverse[] | "\(.key)?version=\(.version)"' >purged
   sed "s,^,url = $SOURCE/," purged | curl --silent --fail --request DELETE --config -
