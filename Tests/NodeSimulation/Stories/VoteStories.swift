@@ -40,6 +40,8 @@ extension NodeWorld {
       for host in full { host.setFull(true) }
       let refused = await client.send("PUT", key, [], new, to: asked.index)
       try expect(refused, 507, outcome: "none", naming: "no space on \(full[0].name), \(full[1].name))")
+      let streamed = await client.send("PUT", key, [], Values.bytes(of: 2), to: asked.index)
+      try expect(streamed, 507, outcome: "none", naming: "\(full[0].name), \(full[1].name))")
       full[1].kill()
       let failed = await client.send("PUT", key, [], new, to: asked.index)
       try expect(failed, 503, outcome: "none", naming: "no space on \(full[0].name)")
