@@ -4,11 +4,10 @@ import Synchronization
 final class MessageTrap: Sendable {
   typealias Message = (sender: Int, head: [UInt8], body: [UInt8])
 
-  private let isChosen: @Sendable ([UInt8]) -> Bool
+  private let isChosen: @Sendable (Message) -> Bool
   private let state = Mutex<(first: Message?, isReleased: Bool, isLost: Bool)>((nil, false, false))
 
-  /// `isChosen` gets the body of a request or response.
-  init(_ isChosen: @escaping @Sendable ([UInt8]) -> Bool) { self.isChosen = isChosen }
+  init(_ isChosen: @escaping @Sendable (Message) -> Bool) { self.isChosen = isChosen }
 
   /// The message that was held first.
   var first: Message? { state.withLock { $0.first } }
@@ -25,8 +24,9 @@ final class MessageTrap: Sendable {
     let blankLine = "\r\n\r\n".utf8
     let headEnd = bytes.indices.prefix(1000).first { bytes[$0...].starts(with: blankLine) }
     let body = Array(headEnd.map { bytes[($0 + blankLine.count)...] } ?? bytes)
-    guard isChosen(body) else { return true }
-    state.withLock { $0.first = $0.first ?? (host, Array(bytes.dropLast(body.count)), body) }
+    let message = (host, Array(bytes.dropLast(body.count)), body)
+    guard isChosen(message) else { return true }
+    state.withLock { $0.first = $0.first ?? message }
     while !state.withLock({ $0.isReleased }) { guard await pause(0.1) else { return false } }
     return state.withLock { !$0.isLost }
   }

@@ -76,8 +76,10 @@ final class SimulatedNetwork: Sendable {
   /// Has no message come late any more.
   func steady(_ isSteady: Bool = true) { state.withLock { $0.isSteady = isSteady } }
 
-  /// Holds back the chosen messages between hosts, from now until `disarm`.
-  func hold(_ isChosen: @escaping @Sendable ([UInt8]) -> Bool) -> MessageTrap {
+  /// Holds back the messages between hosts whose body is chosen, from now until `disarm`.
+  func hold(_ isChosen: @escaping @Sendable ([UInt8]) -> Bool) -> MessageTrap { holdMessages { isChosen($0.body) } }
+
+  func holdMessages(_ isChosen: @escaping @Sendable (MessageTrap.Message) -> Bool) -> MessageTrap {
     let trap = MessageTrap(isChosen)
     state.withLock { $0.trap = trap }
     return trap

@@ -1,8 +1,10 @@
+import KVCluster
 import KVCore
 import KVHTTP
 import KVLinux
 import KVStore
 import SimulationSupport
+import Synchronization
 
 extension Story {
   /// Kept versions meet full disks, a wrong clock, rot and a busy writer.
@@ -13,6 +15,7 @@ extension Story {
     Story("repair-beside-rot") { try await $0.repairBesideRottenName() },
     Story("inherited-date", with: [.disks], memberCount: 2) { try await $0.writeAfterFastClock() },
     Story("listing-beside-writer") { try await $0.listWhileMarkersAreReplaced() },
+    Story("listing-beside-deletion") { try await $0.listWhileValueWithoutIDIsDeleted() },
   ]
 }
 
@@ -69,6 +72,43 @@ extension NodeWorld {
       }
     }
     try await reach("values and markers alternate", if: importedVersions(of: key).count > 20)
+  }
+
+  /// A value from before versioning is deleted while the old versions are listed. One owner has listed them before the
+  /// deletion, the second has only the delete marker, and the third is down.
+  fileprivate func listWhileValueWithoutIDIsDeleted() async throws {
+    let (folder, s3) = ("\(VersionedKey.bucket)/shelf/", [SimulatedClient.s3])
+    try await insistOnS3(VersionedKey.bucket)
+    let key = try await keyOfFirstTwoHosts(below: folder)
+    try await ask("PUT", key, [1])
+    try await setVersioning("Enabled")
+    await calmNetwork()
+    let pages = network.holdMessages { $0.head.contains("%00".utf8) && $0.head.contains("shelf".utf8) }
+    async let listed = client.versions(of: folder, at: 0)
+    try await reach("the old versions are being listed", pauseSeconds: 0.05) { pages.sender == 0 }
+    await pause(0.1)
+    let accept = holdFirstAcceptOfOldVersion()
+    try reach("the value is deleted", if: await client.send("DELETE", key, s3, to: 0).outcome == .done)
+    await pause(0.1)
+    let holders = try hosts[1...].filter { try $0.storedFiles().contains { $0.key.isOldVersion } }
+    try reach("one owner lacks the old version", if: holders.count == 1)
+    holders[0].kill()
+    pages.release()
+    guard try required(await listed).contains(where: { !$0.isMarker }) else {
+      throw Violation("a listing omits a value from before versioning")
+    }
+    accept.release()
+    try await startAll()
+  }
+
+  private func holdFirstAcceptOfOldVersion() -> MessageTrap {
+    let hasHeld = Mutex(false)
+    return network.hold { message in
+      guard let request = try? PeerRequest(message),
+        request.registerQuestions.contains(where: { $0.key.isOldVersion && request.proposedBallot(for: $0.key) != nil })
+      else { return false }
+      return hasHeld.withLock { !exchange(&$0, with: true) }
+    }
   }
 
   /// Each host's clock in turn is a year ahead while a key is written, so also that of the host which dates its versions.
