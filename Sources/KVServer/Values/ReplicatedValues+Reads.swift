@@ -63,9 +63,10 @@ extension ReplicatedValues {
         if let answer = try await answerWithOwnCopy(request, blob, mayGiveUp: mayGiveUp, cluster) { return answer }
       } catch {
         if mayGiveUp, error.kind == .unavailable {
-          if let answer = try? await relay(held, of: holders, request, cluster, &body) { return answer }
-          // This disk may only be slow.
-          return try await answerWithOwnCopy(request, blob, mayGiveUp: false, cluster)
+          do throws(ExchangeError) { return try await relay(held, of: holders, request, cluster, &body) } catch {
+            // This disk may only be slow.
+            return try await answerWithOwnCopy(request, blob, mayGiveUp: false, cluster)
+          }
         }
         // Another owner may have the copy that this disk cannot read.
         guard error.kind == .storeFailed, holders != [own] else { throw error }
