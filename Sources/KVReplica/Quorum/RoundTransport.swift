@@ -175,8 +175,9 @@ struct RoundTransport {
   private mutating func shortenWait(afterOutbidBy member: Member) {
     if !slow.contains(member), layout.view(of: key.slot).voters.contains(where: slow.contains) {
       call.end(after: Self.waitAfterOutbid)
-    } else if let value = lastRequest?.registerValue, value.valueBytes <= SmallContent.bytesMax {
-      // An owner that has just begun to hang is not known to be slow yet. A small value needs no long fetch.
+    } else if let value = lastRequest?.registerValue, value.valueBytes <= SmallContent.bytesMax || key.isOldVersion {
+      // An owner that has just begun to hang is not known to be slow yet. A small value needs no long fetch, and the
+      // owners normally have an old version's bytes already.
       call.end(after: coordinator.current.value.limits.connectTimeout / 2)
     }
   }
