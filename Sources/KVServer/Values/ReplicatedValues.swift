@@ -7,7 +7,8 @@ import KVStore
 import KVWire
 
 /// Coordinates requests for keys that several hosts own, and writes of keys with versions. A host that does not own the
-/// key coordinates only streamed and composed values, and relays other requests to the first owner that responds.
+/// key coordinates only streamed and composed values and the deletion of internal records, and relays other requests to
+/// the first owner that responds.
 ///
 /// A GET reads from a majority of the owners, once for all concurrent readers of the key (`ReadCoalescer`), and sends
 /// the value from this node or from the next owner that has it. If that transfer fails, another owner sends the rest
@@ -46,11 +47,13 @@ struct ReplicatedValues: Sendable {
     }
   }
 
-  /// Returns whether this node coordinates a PUT although it owns no copy. Otherwise it relays the request to an owner,
-  /// and the request fails if that owner does.
+  /// Returns whether this node coordinates a write although it owns no copy. Otherwise it relays the request to an
+  /// owner, and the request fails if that owner does.
   func coordinates(_ request: ValueRequest, for owners: [Peer], _ cluster: Cluster) -> Bool {
+    // An upload ends with the deletion of its records, which have reserved keys.
+    let deletesRecord = request.operation == .delete && request.key.isReserved && !request.key.isOldVersion
     // Owners of earlier releases cannot form a chain unless the coordinator has a copy.
-    stagingView(of: request, cluster) != nil && cluster.topology.layout?.isReplicated == true
+    return (deletesRecord || stagingView(of: request, cluster) != nil) && cluster.topology.layout?.isReplicated == true
       && !owners.contains { relay.peers.watch.lacks(.longTransfers, $0) }
   }
 
