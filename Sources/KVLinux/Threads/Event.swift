@@ -1,5 +1,4 @@
 import KVCore
-import KVLinux
 import Synchronization
 
 /// A notification that tasks can wait for. An event carries no data: a woken task checks the state itself.
@@ -30,19 +29,21 @@ package final class Event: Sendable {
 
   /// A single wait for any of several events. A task subscribes before it checks the state, so that it cannot miss a
   /// change between the check and the wait.
-  struct Subscription {
+  package struct Subscription {
     private let events: [Event]
     private let waiter = Interrupter()
 
     /// Subscribes to the events. The caller must then call `wait` or `cancel`.
-    init(to events: [Event]) {
+    package init(to events: [Event]) {
       self.events = events
       for event in events { event.waiters.withLock { $0.append(waiter) } }
     }
 
     /// Waits, and returns `.ready` if one of the events has been signalled since the subscription began.
     /// `interruptible` has the same meaning as in `IOExecutor.wait`.
-    nonisolated(nonsending) func wait(until deadline: Instant, interruptible: Bool = false) async -> IOExecutor.Wakeup {
+    nonisolated(nonsending) package func wait(until deadline: Instant, interruptible: Bool = false) async
+      -> IOExecutor.Wakeup
+    {
       let wakeup = await IOExecutor.current.wait(until: deadline, interruptible: interruptible, by: waiter)
       let wasSignalled = cancel()
       if Task.isCancelled { return .cancelled }
@@ -51,7 +52,7 @@ package final class Event: Sendable {
 
     /// Ends the subscription, and returns whether one of the events has been signalled.
     @discardableResult
-    func cancel() -> Bool {
+    package func cancel() -> Bool {
       var wasSignalled = false
       for event in events {
         event.waiters.withLock { waiters in

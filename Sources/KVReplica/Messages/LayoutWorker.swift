@@ -1,3 +1,4 @@
+import KVLinux
 import KVCluster
 import KVCore
 import KVStore

@@ -1,3 +1,4 @@
+import KVLinux
 import KVCore
 
 /// The worker that renews the settings lease in the background, so that requests need not wait for a renewal.
