@@ -156,15 +156,17 @@ extension HTTPTarget {
 /// store.
 package enum S3ObjectKey {
   package static func checked(_ key: [UInt8], in bucket: String) throws(S3Error) -> [UInt8] {
-    // Like S3, reject C1 control characters.
-    guard let text = String(validating: key, as: UTF8.self),
-      !text.unicodeScalars.contains(where: { (0x80..<0xA0).contains($0.value) })
-    else { throw S3Error(.invalidURI) }
+    guard String(validating: key, as: UTF8.self) != nil else { throw S3Error(.invalidURI) }
     guard bucket.utf8.count + 1 + key.count <= Key.bytesMax else {
       throw S3Error(
         .keyTooLong, "the bucket's name and the key have more than \(Key.bytesMax - 1) bytes together",
         details: [.size: "\(key.count)", .maxSizeAllowed: "\(Key.bytesMax - 1 - bucket.utf8.count)"])
     }
     return key
+  }
+
+  /// Returns whether a key has a C1 control character, U+0080 to U+009F. MinIO serves such keys, and S3 rejects them.
+  package static func hasC1Control(_ key: [UInt8]) -> Bool {
+    zip(key, key.dropFirst()).contains { $0 == 0xC2 && $1 < 0xA0 }
   }
 }

@@ -131,6 +131,10 @@ extension S3Catalog {
   func notFoundError(_ marker: VersionRecord?, _ exchange: S3Exchange) async -> ExchangeError {
     do throws(ExchangeError) { try await bucket(exchange) } catch { return error }
     let isNamed = exchange.version != nil
+    // Such a key is served if it exists. Otherwise the response is that of S3, which rejects the key.
+    if marker == nil, !isNamed, exchange.head.method == "GET", S3ObjectKey.hasC1Control(exchange.key.bytes) {
+      return ExchangeError(S3Error(.invalidURI))
+    }
     guard let marker else { return ExchangeError(S3Error(isNamed ? .noSuchVersion : .noSuchKey)) }
     return ExchangeError(S3Error(marker: marker, isNamed: isNamed, method: exchange.head.method))
   }
