@@ -14,7 +14,7 @@ package struct VersionExpiry: Sendable {
   private let policy: VersionPolicy
   private let expiries: [Expiry]
 
-  /// Whether hidden versions may be removed, because their rule was removed or versioning was suspended.
+  /// Whether hidden versions may be removed, because their rule was removed or closed, or versioning was suspended.
   private let mayRemoveHiddenVersions: Bool
   /// Whether a follower writes the key, in which case nothing expires. An import brings old times, and must be complete
   /// before any rule acts on them. At a second site, only the follower removes versions.
@@ -25,12 +25,13 @@ package struct VersionExpiry: Sendable {
     isWrittenByFollower = FollowedPrefixes(settings.rules).contains(key)
     mayRemoveHiddenVersions =
       settings.releasedPrefixes.contains { key.starts(with: $0) } || policy.versioning?.isEnabled == false
+      || !policy.temporaryKeeps.isEmpty
     expiries = settings.rules.compactMap { key.starts(with: $0.prefix) ? $0.expiry : nil }.filter(\.isEnabled)
   }
 
   /// Returns the interval between scans of the versions below a rule's prefix; nil if the rule removes none.
   package static func periodSeconds(of rule: PrefixRule) -> Int? {
-    var span = rule.keepSeconds
+    var span = rule.keepSeconds ?? rule.temporaryKeep?.seconds
     if let expiry = rule.expiry, expiry.isEnabled, expiry.isAboutVersions || expiry.moment != nil {
       // Without a minimum, a rule that only counts versions would list its pages every second.
       span =
@@ -62,8 +63,11 @@ package struct VersionExpiry: Sendable {
     let age = Self.age(
       of: Self.age(of: storedAt, at: now) >= -Self.futureDateToleranceSeconds ? max(replacedAt, storedAt) : replacedAt,
       at: now)
-    guard isVisibleInS3(record, current: current) else { return mayRemoveHiddenVersion(ofAge: age) ? [[]] : [] }
-    guard age >= policy.keepSeconds ?? 0 else { return [] }
+    let keepSeconds = policy.keepSeconds(ifReplacedAtMilliseconds: replacedAt)
+    guard isVisibleInS3(record, current: current) else {
+      return mayRemoveHiddenVersion(ofAge: age, keepSeconds) ? [[]] : []
+    }
+    guard age >= keepSeconds ?? 0 else { return [] }
     return expiries.filter {
       age >= $0.oldVersionSeconds ?? .max && newerCount >= $0.newerVersionCount ?? 0
         && $0.appliesToSize(byteCount: old.byteCount)
@@ -76,8 +80,9 @@ package struct VersionExpiry: Sendable {
     // Keep the marker for the keep time even if the value was removed early, so that an undo can see that the key had a
     // value.
     let age = Self.age(of: marker.storedAtMilliseconds, at: now)
-    guard isVisibleInS3(marker, current: marker) else { return mayRemoveHiddenVersion(ofAge: age) }
-    guard age >= policy.keepSeconds ?? .min else { return false }
+    let keepSeconds = policy.keepSeconds(ifReplacedAtMilliseconds: marker.storedAtMilliseconds)
+    guard isVisibleInS3(marker, current: marker) else { return mayRemoveHiddenVersion(ofAge: age, keepSeconds) }
+    guard age >= keepSeconds ?? .min else { return false }
     let storedAt = HTTPDate(millisecondsSince1970: marker.storedAtMilliseconds)
     return expiries.contains { expiry in
       guard !expiry.isFiltered else { return false }
@@ -91,6 +96,7 @@ package struct VersionExpiry: Sendable {
     let seconds = { HTTPDate(millisecondsSince1970: $0).secondsSince1970 }
     let storedAt = HTTPDate(millisecondsSince1970: record.storedAtMilliseconds)
     var spans = [policy.keepSeconds, mayRemoveHiddenVersions ? Self.ruleRemovalGraceSeconds : nil].compactMap(\.self)
+    spans += policy.temporaryKeeps.map(\.seconds)
     var moments = record.lock.retention.map { [seconds($0.untilMilliseconds + 999)] } ?? []
     var starts = [storedAt.secondsSince1970]
     if let replacedAt = record.replacedAtMilliseconds.map(seconds) {
@@ -110,8 +116,8 @@ package struct VersionExpiry: Sendable {
       && (isVisibleInS3(record, current: current) ? policy.versioning == nil : !mayRemoveHiddenVersions)
   }
 
-  private func mayRemoveHiddenVersion(ofAge seconds: Int) -> Bool {
-    if let keepSeconds = policy.keepSeconds { return seconds >= keepSeconds }
+  private func mayRemoveHiddenVersion(ofAge seconds: Int, _ keepSeconds: Int?) -> Bool {
+    if let keepSeconds { return seconds >= keepSeconds }
     return mayRemoveHiddenVersions
       && (seconds >= Self.ruleRemovalGraceSeconds || seconds < -Self.futureDateToleranceSeconds)
   }

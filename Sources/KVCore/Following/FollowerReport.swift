@@ -3,7 +3,7 @@ import KVHTTP
 /// The progress of a second site for one prefix. The follower sends the report, and the cluster stores it as a value,
 /// so that it survives the follower's host and is rolled back by a restore.
 package struct FollowerReport: Equatable, Sendable {
-  package static let bytesMax = 4096
+  package static let bytesMax = 6144
   private static let failureCharactersMax = 300
 
   /// The `sinceMilliseconds` of the `Following` rule that this report belongs to.
@@ -18,6 +18,8 @@ package struct FollowerReport: Equatable, Sendable {
   package var isVersionRemovalPaused = false
   /// The reason why the last pass failed, sanitized for a terminal.
   package private(set) var failure: String?
+  /// Nil if the follower, or a host of this cluster, runs a release before 0.14.0.
+  package var details: FollowerDetails?
 
   package init(sinceMilliseconds: Int64) { self.sinceMilliseconds = sinceMilliseconds }
 
@@ -39,22 +41,25 @@ package struct FollowerReport: Equatable, Sendable {
 
   package var bytes: [UInt8] {
     var writer = ByteWriter()
-    writer.write(UInt8(1))
+    writer.write(UInt8(details == nil ? 1 : 2))
     for time in [sinceMilliseconds, receivedMilliseconds] { writer.write(time) }
     writer.write(completeUpToMilliseconds) { $0.write($1) }
     writer.write(isVersionRemovalPaused)
     writer.write(failure) { $0.write($1) }
+    details?.write(to: &writer)
     return writer.bytes
   }
 
   package init(_ bytes: [UInt8]) throws(ByteReader.Malformed) {
     var reader = ByteReader(bytes)
-    guard try reader.byte() == 1 else { throw ByteReader.Malformed("a report of a later release") }
+    let format = try reader.byte()
+    guard format == 1 || format == 2 else { throw ByteReader.Malformed("a report of a later release") }
     (sinceMilliseconds, receivedMilliseconds) = (try reader.milliseconds(), try reader.milliseconds())
     completeUpToMilliseconds = try reader.optional { reader throws(ByteReader.Malformed) in try reader.milliseconds() }
     isVersionRemovalPaused = try reader.bool()
     let text = try reader.optional { reader throws(ByteReader.Malformed) in try reader.text(max: Self.bytesMax) }
     failure = text.map { PrintableText.sanitize($0.utf8) }
+    if format == 2 { details = try FollowerDetails(reading: &reader) }
     try reader.end()
   }
 
@@ -63,10 +68,13 @@ package struct FollowerReport: Equatable, Sendable {
     if let time = completeUpToMilliseconds { object.add("complete_up_to", HTTPDate.timestamp(milliseconds: time)) }
     if let failure { object.add("failure", failure) }
     if isVersionRemovalPaused { object.add("holding", 1) }
+    details?.add(to: &object)
   }
 
-  /// `complete up to 2026-01-31T12:00:00Z`.
-  package static func text(ofComplete milliseconds: Int64?) -> String {
-    milliseconds.map { "complete up to \(HTTPDate(millisecondsSince1970: $0).timestamp)" } ?? "not complete yet"
+  /// Returns a text such as `complete up to 2026-01-31T12:00:00Z, except for 2 keys`.
+  package static func text(ofComplete milliseconds: Int64?, skippedKeyCount: Int = 0) -> String {
+    guard let milliseconds else { return "not complete yet" }
+    let exception = skippedKeyCount > 0 ? ", except for \(Counted(skippedKeyCount, "key"))" : ""
+    return "complete up to \(HTTPDate(millisecondsSince1970: milliseconds).timestamp)\(exception)"
   }
 }

@@ -27,6 +27,8 @@ package struct SecondSite: Equatable, Sendable {
     let reason: String? =
       if age(report.receivedMilliseconds) > Self.failureSecondsMax {
         "its follower does not run, or its reports cannot be read"
+      } else if report.details?.isPaused == true {
+        nil
       } else if let failure = report.failure {
         age(report.completeUpToMilliseconds ?? report.sinceMilliseconds) > Self.failureSecondsMax ? failure : nil
       } else {
@@ -44,6 +46,15 @@ extension [SecondSite] {
     return times.count == count ? times.min() : nil
   }
 
+  /// The number of keys that the followers cannot copy.
+  package var skippedKeyCount: Int { compactMap(\.report.details?.skippedKeyCount).reduce(0, +) }
+
+  /// Names the machines that run the followers; nil if none has reported its name.
+  package var hostsText: String? {
+    let hosts = Set(compactMap(\.report.details?.host)).sorted()
+    return hosts.isEmpty ? nil : PrintableText.shortened(hosts.listed, to: 300)
+  }
+
   /// Names the first few prefixes and their sources.
   package var summary: String? {
     guard !isEmpty else { return nil }
@@ -59,10 +70,20 @@ extension [SecondSite] {
     )
     let others = troubles.count > 1 ? " (and \(Counted(troubles.count - 1, "other prefix", "other prefixes")))" : ""
     let behind = filter { $0.problemReason(atMilliseconds: now) != nil }
-    let firstPrefix = { (sites: [SecondSite]) in sites.prefix(1).map { String(decoding: $0.prefix, as: UTF8.self) } }
     return [
-      troubles.first.map { Problem(.followerBehind, $0 + others, targets: firstPrefix(behind)) },
-      holding.summary.map { Problem(.followerHolding, $0, targets: firstPrefix(holding)) },
+      troubles.first.map { Problem(.followerBehind, $0 + others, targets: behind.firstPrefix) },
+      holding.summary.map { Problem(.followerHolding, $0, targets: holding.firstPrefix) },
+      problem(.followerPaused) { $0.isPaused ? 1 : 0 }, problem(.followerSkipping) { $0.unacceptedKeyCount },
+      problem(.followerDiffers) { $0.differenceCount },
     ].compactMap(\.self)
   }
+
+  /// Returns a problem about the prefixes for which `count` is positive, with the sum of the counts.
+  private func problem(_ code: Problem.Code, count: (FollowerDetails) -> Int) -> Problem? {
+    let affected = filter { $0.report.details.map(count) ?? 0 > 0 }
+    let total = affected.compactMap(\.report.details).map(count).reduce(0, +)
+    return affected.summary.map { Problem(code, $0, figures: ["count": total], targets: affected.firstPrefix) }
+  }
+
+  private var firstPrefix: [String] { prefix(1).map { String(decoding: $0.prefix, as: UTF8.self) } }
 }

@@ -30,6 +30,7 @@ extension Problem {
     case .following: Remedy(wording.advice).or("Or abandon the import.", unfollowCommand)
     case .followerBehind: Remedy(wording.advice).or("If the first site is lost, stop following it.", unfollowCommand)
     case .followerHolding: Remedy(wording.advice).or("If not, stop following, and undo them.", unfollowCommand)
+    case .followerPaused: Remedy(wording.advice).or("To keep the later writes, take over here.", unfollowCommand)
     default: Remedy(wording.advice, usualCommand)
     }
   }

@@ -43,6 +43,9 @@ package struct Problem: Equatable, Sendable {
     case following
     case followerBehind = "follower_behind"
     case followerHolding = "follower_holding"
+    case followerPaused = "follower_paused"
+    case followerSkipping = "follower_skipping"
+    case followerDiffers = "follower_differs"
     case sizeUncounted = "size_uncounted"
     // These are found by asking all hosts.
     case hostDown = "host_down"

@@ -1,7 +1,7 @@
 /// A number that states which peer features a host supports. Hosts send it in heartbeats and in their status. It
 /// increases whenever a release adds a `Feature`.
 package struct ProtocolLevel: Hashable, Sendable {
-  package static let current = ProtocolLevel(13)
+  package static let current = ProtocolLevel(14)
 
   /// A capability that not all releases have. docs/internals/peer-protocol.md has the same table.
   package enum Feature: Sendable {
@@ -17,6 +17,7 @@ package struct ProtocolLevel: Hashable, Sendable {
     case secondSites
     case sizes
     case longTransfers
+    case temporaryKeep, followerDetails
 
     /// The first level that has the feature.
     package var level: ProtocolLevel {
@@ -33,6 +34,7 @@ package struct ProtocolLevel: Hashable, Sendable {
       case .secondSites: ProtocolLevel(11)
       case .sizes: ProtocolLevel(12)
       case .longTransfers: ProtocolLevel(13)
+      case .temporaryKeep, .followerDetails: ProtocolLevel(14)
       }
     }
   }

@@ -7,7 +7,14 @@ struct KeepRule {
 }
 
 extension PrefixRule {
-  package var keepSeconds: Int? { if case .keep(let seconds) = effect { seconds } else { nil } }
+  /// The time for which the rule keeps a value that is replaced now; nil if it keeps none.
+  package var keepSeconds: Int? {
+    switch effect {
+    case .keep(let seconds): seconds
+    case .temporaryKeep(let rule) where rule.closedAtMilliseconds == nil: rule.seconds
+    default: nil
+    }
+  }
 }
 
 extension KeepRule: SingleFormRule {

@@ -10,6 +10,7 @@ extension PrefixRule {
     case origins(AllowedOrigins)
     case versioning(BucketVersioning)
     case following(Following)
+    case temporaryKeep(TemporaryKeep)
 
     var definition: any RuleDefinition {
       switch self {
@@ -21,6 +22,7 @@ extension PrefixRule {
       case .origins(let origins): origins
       case .versioning(let versioning): versioning
       case .following(let following): following
+      case .temporaryKeep(let rule): rule
       }
     }
   }
@@ -35,6 +37,7 @@ extension PrefixRule {
     case origins
     case versioning
     case following = "follow"
+    case temporaryKeep = "temporary-keep"
 
     var definition: any RuleDefinition.Type {
       switch self {
@@ -46,6 +49,7 @@ extension PrefixRule {
       case .origins: AllowedOrigins.self
       case .versioning: BucketVersioning.self
       case .following: Following.self
+      case .temporaryKeep: TemporaryKeep.self
       }
     }
   }
@@ -60,6 +64,7 @@ extension PrefixRule {
     case .origins: .origins
     case .versioning: .versioning
     case .following: .following
+    case .temporaryKeep: .temporaryKeep
     }
   }
 }

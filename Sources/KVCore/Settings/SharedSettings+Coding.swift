@@ -8,6 +8,7 @@ extension SharedSettings {
   private static let releasedName = "/released"
   private static let pendingName = "/pending"
   private static let pausedName = "/paused"
+  private static let restoredName = "/restored"
   private static let historyName = "/history"
 
   /// The number of bytes that the rules and policies occupy in the record.
@@ -26,6 +27,7 @@ extension SharedSettings {
       texts[name] = writer.bytes
     }
     if isExpiryPaused { texts[Self.pausedName] = [] }
+    texts[Self.restoredName] = restoredAtMilliseconds.map(BigEndian.bytes)
     if history != SettingsHistory() { texts[Self.historyName] = history.bytes }
     return texts
   }
@@ -52,11 +54,13 @@ extension SharedSettings {
     let released = try Self.prefixes(texts.removeValue(forKey: Self.releasedName), max: Self.releasedPrefixesMax.count)
     let pending = try Self.prefixes(texts.removeValue(forKey: Self.pendingName), max: Self.rulesMax)
     let isPaused = texts.removeValue(forKey: Self.pausedName) != nil
+    var restored = texts.removeValue(forKey: Self.restoredName).map(ByteReader.init)
     let recorded = texts.removeValue(forKey: Self.historyName)
     self.init(tokens: tokens, rules: rules, policyTexts: texts)
     // An unreadable history is dropped, so that it cannot make the access keys and rules unusable.
     history = recorded.flatMap { try? SettingsHistory($0) } ?? SettingsHistory()
     (isExpiryPaused, releasedPrefixes, pendingPrefixes) = (isPaused, released, pending)
+    restoredAtMilliseconds = try restored?.milliseconds()
   }
 
   private static func prefixes(_ bytes: [UInt8]?, max: Int) throws(ByteReader.Malformed) -> [[UInt8]] {

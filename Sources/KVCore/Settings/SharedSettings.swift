@@ -23,6 +23,8 @@ package struct SharedSettings: Equatable, Sendable {
   package internal(set) var pendingPrefixes: [[UInt8]] = []
   /// Set after a restore, so that the administrator can review the rules before they delete anything.
   package var isExpiryPaused = false
+  /// When a host was last restored from a backup, in milliseconds since 1970. Followers pause when it changes.
+  package var restoredAtMilliseconds: Int64?
 
   package internal(set) var history = SettingsHistory()
 
@@ -36,7 +38,7 @@ package struct SharedSettings: Equatable, Sendable {
 
   /// Whether any values or old versions are removed by expiry.
   package var hasTimeBasedRemoval: Bool {
-    !releasedPrefixes.isEmpty || rules.contains { [.expiry, .keep].contains($0.kind) }
+    !releasedPrefixes.isEmpty || rules.contains { $0.kind == .expiry || $0.holdsOldVersions }
   }
 
   /// Removes the matching rules and appends `added`. A bucket's policy text is discarded if the rules that it describes
@@ -52,8 +54,8 @@ package struct SharedSettings: Equatable, Sendable {
   }
 
   private mutating func recordRemovals(of removed: [PrefixRule], replacedBy added: [PrefixRule]) {
-    for rule in added where rule.keepSeconds != nil { releasedPrefixes.removeAll { $0.starts(with: rule.prefix) } }
-    for rule in removed where [.keep, .versioning].contains(rule.kind) {
+    for rule in added where rule.kind == .keep { releasedPrefixes.removeAll { $0.starts(with: rule.prefix) } }
+    for rule in removed where rule.holdsOldVersions || rule.kind == .versioning {
       let isReplaced = added.contains { $0.kind == rule.kind && $0.prefix == rule.prefix }
       // Suspended versioning releases the prefix too, because superseded versions may still be stored.
       guard !isReplaced || rule.versioning?.isEnabled == false else { continue }
@@ -72,7 +74,7 @@ package struct SharedSettings: Equatable, Sendable {
   package mutating func markPendingIfNeeded(_ prefix: [UInt8], since earlier: SharedSettings) -> Bool {
     let (old, new) = (earlier.rulesAffectingWrites(of: prefix), rulesAffectingWrites(of: prefix))
     let keeps = { (rules: [PrefixRule]) in rules.contains { $0.keepSeconds != nil } }
-    let others = { (rules: [PrefixRule]) in rules.filter { $0.keepSeconds == nil }.map(\.effect) }
+    let others = { (rules: [PrefixRule]) in rules.filter { !$0.holdsOldVersions }.map(\.effect) }
     guard keeps(new) && !keeps(old) || others(new) != others(old) else { return false }
     pendingPrefixes = pendingPrefixes.filter { $0 != prefix && !rulesAffectingWrites(of: $0).isEmpty } + [prefix]
     return true

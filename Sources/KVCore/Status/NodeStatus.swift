@@ -65,6 +65,9 @@ package struct NodeStatus: Equatable, Sendable {
   /// A description of the prefixes for which the cluster is a second site, and the time (in milliseconds since 1970) up
   /// to which all of them are complete.
   package var followedPrefixesText: String?
+  /// The machines that run the followers, and the number of keys that they cannot copy.
+  package var followerHostsText: String?
+  package var skippedKeyCount = 0
   package var completeUpToMilliseconds: Int64?
   /// A description of the problems that an administrator should know about although the node is working.
   package var attention: String?
@@ -142,6 +145,8 @@ package struct NodeStatus: Equatable, Sendable {
     backupAgeSeconds = object.integer("backup_age")
     backupTarget = object.string("backup_target").map { PrintableText.sanitize($0.utf8) }
     isManaged = object.integer("managed") == 1
+    followerHostsText = object.string("followers").map { PrintableText.sanitize($0.utf8) }
+    skippedKeyCount = min(max(object.integer("follow_skipped") ?? 0, 0), 1 << 48)
     followedPrefixesText = object.string("follows").map { PrintableText.sanitize($0.utf8) }
     completeUpToMilliseconds =
       object.string("complete_up_to").flatMap { HTTPDate(timestamp: Array($0.utf8)) }?.millisecondsSince1970
@@ -238,6 +243,8 @@ package struct NodeStatus: Equatable, Sendable {
     if let backupTarget { object.add("backup_target", backupTarget) }
     if isManaged { object.add("managed", 1) }
     if let followedPrefixesText { object.add("follows", followedPrefixesText) }
+    if let followerHostsText { object.add("followers", followerHostsText) }
+    if skippedKeyCount > 0 { object.add("follow_skipped", skippedKeyCount) }
     if let time = completeUpToMilliseconds {
       object.add("complete_up_to", HTTPDate(millisecondsSince1970: time).timestamp)
     }

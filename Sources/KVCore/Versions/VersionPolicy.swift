@@ -5,16 +5,28 @@ package struct VersionPolicy: Equatable, Sendable {
   /// The minimum time for which a replaced version is kept: the longest time among the matching keep rules.
   package private(set) var keepSeconds: Int?
   package private(set) var versioning: BucketVersioning?
+  /// The matching temporary keep rules, which still hold versions after they are closed.
+  package private(set) var temporaryKeeps: [TemporaryKeep] = []
 
   /// Combines the rules that match `key`. Reserved keys are never versioned, whatever the rules' prefixes.
   package init(of key: [UInt8], _ rules: [PrefixRule]) {
     for rule in rules where key.starts(with: rule.prefix) && !Key.isReserved(key) {
       if let seconds = rule.keepSeconds { keepSeconds = max(keepSeconds ?? 0, seconds) }
+      if let temporary = rule.temporaryKeep { temporaryKeeps.append(temporary) }
       versioning = rule.versioning ?? versioning
     }
   }
 
   package var isOff: Bool { keepSeconds == nil && versioning == nil }
+
+  /// Whether a rule keeps some old versions for a time.
+  package var holdsOldVersions: Bool { keepSeconds != nil || !temporaryKeeps.isEmpty }
+
+  /// Returns the minimum time for which a version that was replaced at the given time is kept.
+  package func keepSeconds(ifReplacedAtMilliseconds time: Int64) -> Int? {
+    let held = temporaryKeeps.filter { $0.holdsVersion(replacedAtMilliseconds: time) }.map(\.seconds)
+    return (held + [keepSeconds].compactMap(\.self)).max()
+  }
 
   /// Returns whether the current version is kept when it is replaced. A version that has an S3 version ID or a lock is
   /// kept regardless of the rules.
@@ -50,6 +62,6 @@ package struct VersionPolicy: Equatable, Sendable {
 }
 
 extension SharedSettings {
-  /// The rules that make writes keep versions.
-  package var versionRules: [PrefixRule] { rules.filter { $0.keepSeconds != nil || $0.versioning != nil } }
+  /// The rules that make writes keep versions, or that still hold some.
+  package var versionRules: [PrefixRule] { rules.filter { $0.holdsOldVersions || $0.versioning != nil } }
 }

@@ -31,7 +31,9 @@ function secondSiteFigures(nodes) {
   const [node] = nodes.filter(({ follows }) => follows).toSorted((one, other) => (other.complete_up_to ?? "").localeCompare(one.complete_up_to ?? ""));
   if (!node) return [];
   const time = node.complete_up_to && new Date(node.complete_up_to).toLocaleString();
-  return [figure("Second site", time ? `complete up to ${time}` : "not complete yet", printable(node.follows))];
+  const skipped = node.follow_skipped ? `, except for ${node.follow_skipped} ${node.follow_skipped === 1 ? "key" : "keys"}` : "";
+  const hosts = node.followers ? `; follower on ${node.followers}` : "";
+  return [figure("Second site", time ? `complete up to ${time}${skipped}` : "not complete yet", printable(node.follows + hosts))];
 }
 
 /** How much can be both read and written now, and which copies are missing. */

@@ -148,7 +148,7 @@ extension HistoryChange {
     let written = command.registerValue.with(record, committedAtNanoseconds: committedAt)
     try await registers.accept(written, for: key, bytes, isNew: true)
     if written.isTombstone { deleted.append(key) }
-    if let superseded = previous?.nullNumber, superseded != record?.nullNumber, policy.keepSeconds == nil {
+    if let superseded = previous?.nullNumber, superseded != record?.nullNumber, !policy.holdsOldVersions {
       // The superseded version is already hidden. If its removal fails, it expires later.
       try? await removeSuperseded(superseded, registers)
     }

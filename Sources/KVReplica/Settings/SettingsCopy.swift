@@ -25,6 +25,8 @@ package final class SettingsCopy: Sendable {
   package let changes = Event()
   private let store: Store
   private let logger: Logger
+  /// When this host was last restored, in milliseconds since 1970; nil if no restore is known.
+  private let hostRestoredAtMilliseconds: Int64?
   private let state: Mutex<State>
 
   /// Reads the file `settings`. If the file is unusable, the settings count as unknown and allow nothing until they are
@@ -38,6 +40,9 @@ package final class SettingsCopy: Sendable {
     }
     (self.store, self.current, self.logger) = (store, current, logger)
     let isRestored = try RestoreMark.isSet(in: store.dataDirectory.root)
+    // The mark also reveals a backup that was put back without `kvctl restore`. This start then dates the restore.
+    hostRestoredAtMilliseconds =
+      isRestored ? Instant.wallMilliseconds : try LastRestore.milliseconds(in: store.dataDirectory.root)
     // The disks may have a later record.
     if isRestored, !current.value.configuration.diskPatterns.isEmpty { file.mayLackSettings = true }
     state = Mutex(State(wanted: file, saved: file, restoredEra: isRestored ? file.version.stamp.restoreCount : nil))
@@ -60,6 +65,11 @@ package final class SettingsCopy: Sendable {
 
   /// Whether the host was restored from a backup, and no new era of the settings has begun since.
   package var isRestored: Bool { state.withLock { $0.restoredEra == $0.wanted.version.stamp.restoreCount } }
+
+  /// When this host, or another host of the cluster, was last restored, in milliseconds since 1970.
+  package var restoredAtMilliseconds: Int64? {
+    [hostRestoredAtMilliseconds, version.settings.restoredAtMilliseconds].compactMap(\.self).max()
+  }
 
   /// Whether expiry is paused until the administrator resumes it.
   package var isExpiryPaused: Bool {

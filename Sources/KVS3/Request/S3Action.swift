@@ -19,6 +19,8 @@ package enum S3Action: Equatable, Sendable {
   case listObjects(S3ObjectListing)
   /// A kvnode extension for followers. The prefix is relative to the bucket.
   case listSlots(SlotsRequest)
+  /// kvnode's extension by which a follower identifies the site. `prefix` is the one that it follows.
+  case describeSite(SiteRequest, prefix: [UInt8])
   /// The keys are in the body: `S3Deletions`.
   case deleteObjects
 

@@ -89,6 +89,7 @@ extension S3Action {
     switch self {
     case .listObjects(let listing): S3Operands(listedPrefix: listing.prefix, listsVersions: listing.form == .versions)
     case .listSlots(let request): S3Operands(listedPrefix: request.prefix)
+    case .describeSite(_, let prefix): S3Operands(listedPrefix: prefix)
     case .getObject(let reading), .headObject(let reading): S3Operands(overridesResponse: !reading.overrides.isEmpty)
     case .copyObject(let copy): S3Operands(source: copy)
     case .copyPart(let copy, _, let id): S3Operands(source: copy, changedUploadID: id)

@@ -85,6 +85,12 @@ enum S3ActionTable {
       "GET", query: SlotsRequest.parameter, requires: .listAndStatus, publicUse: .never,
       parse: { reader throws(S3Error) in .listSlots(try reader.slotsRequest()) }),
     Entry(
+      "GET", query: SiteRequest.parameter, requires: .permission(.list), publicUse: .always,
+      parse: { reader in
+        let request = reader.query[SiteRequest.parameter].flatMap(SiteRequest.init) ?? .identity
+        return .describeSite(request, prefix: reader.query.bytes("prefix") ?? [])
+      }),
+    Entry(
       "GET", options: listingOptions, requires: .permission(.list), publicUse: .always,
       parse: { reader throws(S3Error) in .listObjects(try S3ObjectListing(reader.query)) }),
     Entry(

@@ -39,8 +39,8 @@ struct S3QueryNames {
     names.formUnion([ReadPass.parameter, ResumableRequest.parameter, "message"])
     for entry in Target.allCases.flatMap(S3ActionTable.entries) {
       names.formUnion(entry.options)
-      // kvnode's extension for followers is ignored where it does not apply, like an application's own parameter.
-      if let name = entry.query, name != SlotsRequest.parameter { names.insert(name) }
+      // kvnode's extensions for followers are ignored where they do not apply, like an application's own parameters.
+      if let name = entry.query, ![SlotsRequest.parameter, SiteRequest.parameter].contains(name) { names.insert(name) }
     }
     return names
   }()

@@ -51,6 +51,18 @@ extension S3BucketRules {
     return expiry == old ? present : PrefixRule(prefix: present.prefix, .expiry(expiry))
   }
 
+  /// Returns the rule of kvctl that an entry of another cluster's lifecycle configuration stands for, with its exact
+  /// time span and prefix. Returns nil if the entry's ID is not the one that this bucket would give that rule.
+  package func exactExpiryRule(behind shown: PrefixRule) -> PrefixRule? {
+    guard let id = shown.name, var expiry = shown.expiry, id.hasPrefix(Self.kvctlIDPrefix),
+      case let span = id.dropFirst(Self.kvctlIDPrefix.count).prefix(while: { $0 != ":" }),
+      let seconds = try? Expiry.seconds(in: String(span)), expiry.moment == .after(seconds: Self.roundedUp(seconds))
+    else { return nil }
+    expiry.moment = .after(seconds: seconds)
+    return [shown.prefix, prefix(inKvctlID: id, after: ["\(span)"])].compactMap(\.self)
+      .map { PrefixRule(prefix: $0, .expiry(expiry)) }.first { lifecycleID(of: $0) == id }
+  }
+
   private static func days(_ seconds: Int) -> Int { (seconds + S3Lifecycle.daySeconds - 1) / S3Lifecycle.daySeconds }
 
   private static func roundedUp(_ seconds: Int) -> Int { days(seconds) * S3Lifecycle.daySeconds }

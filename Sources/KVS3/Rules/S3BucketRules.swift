@@ -4,7 +4,7 @@ import KVHTTP
 /// The rules of one bucket: those whose prefix begins with its name and a slash, whether S3 or kvctl has set them.
 package struct S3BucketRules: Sendable {
   /// The prefix of the IDs under which kvctl's rules are shown. Such an ID encodes what S3's document cannot express.
-  static let kvctlIDPrefix = "kvctl:"
+  package static let kvctlIDPrefix = "kvctl:"
 
   package let bucket: String
   /// The bucket's name and a slash.
@@ -21,7 +21,7 @@ package struct S3BucketRules: Sendable {
   /// stays: otherwise a client could empty the bucket, delete it, and so let the kept versions expire. A quota also
   /// stays, or that client could lift its own quota.
   package func isRemovedWithBucket(_ rule: PrefixRule) -> Bool {
-    contains(rule) && rule.keepSeconds == nil && rule.versioning == nil && rule.quota == nil
+    contains(rule) && !rule.holdsOldVersions && rule.versioning == nil && rule.quota == nil
   }
 
   package func removeAll(from settings: inout SharedSettings) {
@@ -61,6 +61,13 @@ package struct S3BucketRules: Sendable {
     // The hash only has to distinguish the rules of one bucket.
     let hash = FNV1a.hash(id)
     return "\(String(decoding: id.prefix(PrefixRule.nameBytesMax - 17), as: UTF8.self)):\(String(hash, radix: 16))"
+  }
+
+  /// Returns the rule prefix that an ID of `kvctlID` encodes after its `words`.
+  func prefix(inKvctlID id: String, after words: [String] = []) -> [UInt8]? {
+    let start = Self.kvctlIDPrefix + words.map { "\($0):" }.joined()
+    let encoded = Array(id.utf8.dropFirst(start.utf8.count))
+    return id.hasPrefix(start) ? (try? PercentCoding.decode(encoded.span)).map { prefix + $0 } : nil
   }
 
   /// Validates the ID that a client gave a rule. Returns nil if it is absent or empty.

@@ -79,6 +79,16 @@ extension S3BucketRules {
     settings.replaceRules(where: { contains($0) && $0.origins != nil }, by: rules)
   }
 
+  /// Returns the rule of kvctl that an entry of another cluster's CORS configuration stands for, with its prefix.
+  /// Returns nil if the entry's ID does not contain the whole prefix.
+  package func exactOriginsRule(behind shown: PrefixRule) -> PrefixRule? {
+    guard let id = shown.name, id.utf8.count < PrefixRule.nameBytesMax, let prefix = prefix(inKvctlID: id) else {
+      return nil
+    }
+    let rule = PrefixRule(prefix: prefix, shown.effect)
+    return corsID(of: rule) == id ? rule : nil
+  }
+
   private func corsID(of rule: PrefixRule) -> String? { rule.prefix == prefix ? rule.name : kvctlID(of: rule) }
 
   /// Returns the response to GetBucketCors.

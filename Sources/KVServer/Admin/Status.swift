@@ -62,6 +62,7 @@ struct OwnStatus: Sendable {
     status.isManaged = cluster.configuration.isManaged
     let sites = notices.rules?.secondSites ?? []
     (status.followedPrefixesText, status.completeUpToMilliseconds) = (sites.summary, sites.completeUpToMilliseconds)
+    (status.followerHostsText, status.skippedKeyCount) = (sites.hostsText, sites.skippedKeyCount)
     status.nearlyFullQuotasText = notices.rules?.quotaUsages.filter(\.isNearlyFull).summary
     status.access = cluster.configuration.access.rule
     if cluster.access.checksPermissions { status.publicAccess = cluster.settings.publicSummary }

@@ -154,7 +154,7 @@ struct NodeParts: Sendable {
       requests: requests, disks: disks, isLocal: isLocal, requestLog: log, access: access, certificate: certificate,
       s3: S3Gateway(
         values: requests.values, sender: requests.sender, access: access, record: log, settingsRecord: settingsRecord,
-        settingsGate: replica.settingsGate),
+        settingsGate: replica.settingsGate, notices: ruleNotices),
       exchange: replica.settings, settingsRecord: settingsRecord, settingsGate: replica.settingsGate,
       founding: replica.layouts.founding, backgroundTasks: replica.coordinator.backgroundTasks)
   }

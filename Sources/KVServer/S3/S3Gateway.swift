@@ -22,6 +22,7 @@ final class S3Gateway: Sendable {
   let catalog: S3Catalog
   private let settingsRecord: SettingsRecord
   private let settingsGate: SettingsGate
+  let ruleListing: RuleListing
 
   var buckets: S3Buckets { S3Buckets(catalog: catalog, access: access, record: settingsRecord, logger: record.logger) }
   var objects: S3Objects { S3Objects(catalog: catalog, access: access, logger: record.logger) }
@@ -29,11 +30,11 @@ final class S3Gateway: Sendable {
 
   init(
     values: LargeValues, sender: AnswerSender, access: AccessControl, record: RequestLog,
-    settingsRecord: SettingsRecord, settingsGate: SettingsGate
+    settingsRecord: SettingsRecord, settingsGate: SettingsGate, notices: RuleNotices
   ) {
     (self.values, self.sender, self.access) = (values, sender, access)
     (self.record, self.settingsRecord, self.settingsGate) = (record, settingsRecord, settingsGate)
-    catalog = S3Catalog(values)
+    (catalog, ruleListing) = (S3Catalog(values), RuleListing(record: settingsRecord, notices: notices))
   }
 
   /// Serves one S3 request: admits the client, checks its access, responds, and logs the exchange.
@@ -134,7 +135,7 @@ final class S3Gateway: Sendable {
 
   /// Fails unless the request's snapshot has the cluster's rules. A host that was still joining when the request
   /// arrived had none.
-  nonisolated(nonsending) private func checkKnowsRules(_ exchange: S3Exchange) async throws(ExchangeError) {
+  nonisolated(nonsending) func checkKnowsRules(_ exchange: S3Exchange) async throws(ExchangeError) {
     var isKnown = !settingsGate.lacksSettings
     if exchange.cluster.topology.layout == nil {
       try await values.singleFiles.awaitJoining(about: exchange.subject)
@@ -204,6 +205,7 @@ final class S3Gateway: Sendable {
       try await catalog.listVersions(listing, exchange)
     case .listObjects(let listing): try await catalog.listObjects(listing, exchange)
     case .listSlots(let request): try await catalog.listSlots(request, exchange)
+    case .describeSite(let request, _): try await describeSite(request, exchange, at: client)
     case .deleteObjects: try await objects.deleteObjects(exchange, document, at: client)
     case .deleteObject: try await objects.deleteObject(exchange)
     case .objectAttributes(let message): try await objects.objectAttributes(message, exchange)

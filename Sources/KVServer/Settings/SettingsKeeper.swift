@@ -41,9 +41,18 @@ struct SettingsKeeper: Worker {
     // The error is ignored here, because it is reported to the clients that need the record.
     if settingsGate.lacksSettings || isDue && copy.current.value.usesSettings { try? await record.reconcile() }
     if hasUnresolvedRestore { try? await record.resolveRestore() }
+    if isDue { await removeEndedKeepRules() }
     // Saving also retries a failed write.
     guard Instant.now >= nextSaving || !copy.isDurable else { return }
     await copy.save()
     nextSaving = .after(Self.savingInterval)
+  }
+
+  /// Removes the temporary keep rules whose time has certainly passed. After a failure, the next period tries again.
+  private func removeEndedKeepRules() async {
+    guard record.exchange.allowsExpiry, let now = record.exchange.clusterTimeLowerBound else { return }
+    let hasEnded = { (rule: PrefixRule) in rule.temporaryKeep?.hasEnded(at: now) == true }
+    guard copy.version.settings.rules.contains(where: hasEnded) else { return }
+    _ = try? await record.change("RULES") { $0.replaceRules(where: hasEnded, by: []) }
   }
 }

@@ -19,6 +19,10 @@ struct SettingsRecord: Sendable {
   private static let ownSubject = "SETTINGS"
   private static let attemptsMax = 30
   private static let resendsMax = 3
+  /// The features of the rules that affect writes, latest first, with their names in messages.
+  private static let writeRuleFeatures: [(feature: ProtocolLevel.Feature, name: String)] = [
+    (.temporaryKeep, "temporary keep rules"), (.secondSites, "second sites"), (.following, "imports"),
+  ]
 
   let values: ValueService
   let exchange: SettingsExchange
@@ -73,6 +77,7 @@ struct SettingsRecord: Sendable {
     let version = copy.version
     var settings = version.settings
     settings.isExpiryPaused = copy.isExpiryPaused
+    if copy.isRestored { settings.restoredAtMilliseconds = copy.restoredAtMilliseconds }
     try edit(&settings)
     let cluster = values.current.value
     let author = author ?? AdministrativeChange.Author(tokenName: nil, address: nil, host: cluster.topology.hostName)
@@ -120,12 +125,9 @@ struct SettingsRecord: Sendable {
     of prefix: [UInt8], for features: Set<ProtocolLevel.Feature> = [.versions], _ subject: String,
     _ edit: (inout SharedSettings) throws(Failure) -> Void
   ) async throws(ExchangeError) -> [String] {
-    let (latest, what): (ProtocolLevel.Feature, _) =
-      features.contains(.secondSites)
-      ? (.secondSites, "second sites")
-      : features.contains(.following) ? (.following, "imports") : (.versions, "versions")
+    let (latest, what) = Self.writeRuleFeatures.first { features.contains($0.feature) } ?? (.versions, "versions")
     let absent = await exchange.absentHosts(for: latest)
-    if absent.isEmpty, features.contains(.versions), await !founding.prepareForVersions() {
+    if absent.isEmpty, !features.isDisjoint(with: [.versions, .temporaryKeep]), await !founding.prepareForVersions() {
       let reason = "versions need the hosts to have agreed on a list (kvctl status); then repeat the request"
       throw .refused(Failure(.unavailable, "\(subject): \(reason)", outcome: WriteOutcome.none))
     }

@@ -47,6 +47,7 @@ struct SettingsService: Sendable {
       let absent = try await record.change(subject) { settings throws(Failure) in
         let earlier = settings
         isFound = settings.remove(kinds, of: prefix) || isFound
+        settings.closeTemporaryKeeps(atMilliseconds: Instant.wallMilliseconds)
         try settings.checkQuotas(after: earlier, isConfined: isConfined, subject)
       }
       guard isFound else {
@@ -77,6 +78,7 @@ struct SettingsService: Sendable {
         let following = rule.following?.storedRule(to: caller.name, after: earlier, atMilliseconds: now)
         settings.set(following.map(PrefixRule.Effect.following) ?? rule.effect, for: prefix)
       }
+      settings.closeTemporaryKeeps(atMilliseconds: now)
       try settings.checkQuotas(after: before, isConfined: isConfined, subject)
     }
     var features = Set(rules.compactMap(\.neededFeature))
@@ -162,26 +164,6 @@ struct SettingsService: Sendable {
   }
 
   private func rules(_ allowed: Grants, _ cluster: Cluster) async -> Response {
-    let shown = cluster.settings.rules.filter { rule in
-      [Permission.list, .manage].contains { allowed.permitAny($0, below: rule.prefix) }
-    }
-    await notices?.quotaLedger.recount(shown.compactMap(\.quota))
-    var object = JSONObject()
-    object.add("allowed", allowed.description)
-    let reports = Dictionary(notices?.secondSites.map { ($0.prefix, $0.report) } ?? []) { first, _ in first }
-    object.add(
-      "rules",
-      shown.map { rule in
-        var entry = rule.json(with: rule.quota.flatMap { notices?.quotaLedger.usages(of: [$0]).first })
-        if rule.following != nil { reports[rule.prefix]?.add(to: &entry) }
-        return entry
-      })
-    if record.exchange.copy.isExpiryPaused { object.add("expiry", "paused") }
-    // An undo counts back from the cluster's time, whereas the response's Date field is this host's time.
-    let time = HTTPDate(nanosecondsSince1970: record.values.local.store.clock.nanoseconds)
-    if abs(time.secondsSince1970 - HTTPDate.now.secondsSince1970) > TimestampClock.toleranceSeconds {
-      object.add("time", time.timestamp)
-    }
-    return .json(object.bytes)
+    .json(await RuleListing(record: record, notices: notices).document(for: allowed, cluster).bytes)
   }
 }

@@ -14,7 +14,7 @@ struct DeletedBuckets: Sendable {
   /// Keeps the record of a bucket that is about to be deleted, if it may be needed.
   func keep(_ record: ValueHead, of name: [UInt8]) async throws(ExchangeError) {
     let folder = name + [HTTPByte.slash]
-    guard values.current.value.versionRules.contains(where: { $0.keepSeconds != nil && $0.overlaps(folder) }),
+    guard values.current.value.versionRules.contains(where: { $0.holdsOldVersions && $0.overlaps(folder) }),
       let key = try? Key(Self.deletedPrefix + name), try await hasOldVersions(name)
     else { return }
     try await store(record, under: key, if: Preconditions())

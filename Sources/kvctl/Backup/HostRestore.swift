@@ -105,6 +105,11 @@ struct HostRestore {
       }
     }
     let formats = try targets.filled.map { store, path throws(CommandError) in try fetch(store, into: path) }
+    for (_, path) in targets.filled {
+      try CommandError.wrappingFileError(path) { () throws(SystemError) in
+        try LastRestore.record(in: try Directory(path: path))
+      }
+    }
     try settings.install()
     for path in targets.directories { try chownToNodeUser(path) }
     try directory.recordDeliberateStoreChange()

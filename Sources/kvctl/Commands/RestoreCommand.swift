@@ -119,6 +119,7 @@ struct RestoreCommand: ParsableCommand {
       lines.append("To put the cluster back, add --ssh, or stop kvnode on all hosts before you restore the first.")
     }
     if acceptsLostAttributes { lines.append(Self.lostAttributesWarning) }
+    lines.append("A second site may have the later writes. It pauses; see kvctl status there before you continue it.")
     return lines + ["All that was stored there since the backup is lost, and access keys and rules go back too."]
   }
 

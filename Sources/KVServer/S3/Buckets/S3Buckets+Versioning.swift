@@ -41,7 +41,7 @@ extension S3Buckets {
       throw .refused(Failure(.unavailable, "\(exchange.subject): \(reason)", outcome: WriteOutcome.none))
     }
     let prefix = exchange.rules.prefix
-    let isKept = exchange.cluster.versionRules.contains { $0.keepSeconds != nil && $0.overlaps(prefix) }
+    let isKept = exchange.cluster.versionRules.contains { $0.holdsOldVersions && $0.overlaps(prefix) }
     if !isKept, try await isEmpty(exchange) { return }
     try await checkMayManage(exchange, at: client)
   }

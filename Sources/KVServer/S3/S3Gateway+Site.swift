@@ -1,0 +1,14 @@
+import KVCore
+import KVReplica
+
+extension S3Gateway {
+  /// Serves a follower's `SiteRequest`. The bucket need not exist.
+  nonisolated(nonsending) func describeSite(
+    _ request: SiteRequest, _ exchange: S3Exchange, at client: borrowing Client
+  ) async throws(ExchangeError) -> Response {
+    try await checkKnowsRules(exchange)
+    let cluster = values.singleFiles.current.value
+    let allowed = access.grants(of: exchange.caller, at: client, cluster)
+    return .json(await ruleListing.describeSite(request, for: allowed, cluster).bytes)
+  }
+}
