@@ -30,6 +30,21 @@ package struct BucketSettings: Sendable {
     /// The setting's effects, as text that is safe for a terminal. These are compared instead of the documents, because
     /// two stores format the same setting differently.
     package let effects: [String]
+    /// The rules that a lifecycle, a CORS configuration or a policy stands for.
+    var rules: [PrefixRule] = []
+    /// The elements of a lifecycle or a CORS configuration.
+    var entries: [Entry] = []
+
+    /// The rules of `kvctl rule set` that must exist before the document is applied. S3's documents cannot express their
+    /// time spans and prefixes, and only refer to them by an ID.
+    package var prerequisites: [PrefixRule] { entries.compactMap(\.prerequisite) }
+  }
+
+  /// One element of a lifecycle or a CORS configuration.
+  struct Entry: Sendable {
+    let element: XMLElement
+    let rules: [PrefixRule]
+    var prerequisite: PrefixRule?
   }
 
   package private(set) var settings: [Kind: Setting] = [:]
@@ -37,6 +52,8 @@ package struct BucketSettings: Sendable {
   package private(set) var versioning: BucketVersioning?
   /// The settings that cannot be copied to kvnode, each with the reason.
   package private(set) var losses: [String] = []
+  /// The kinds that could not be read. Their absence from `settings` proves nothing.
+  package var unknownKinds: Set<Kind> = []
   /// Whether the bucket's policy lets clients without an access key change values.
   package private(set) var allowsPublicWrites = false
   private let bucket: S3BucketRules
@@ -57,14 +74,17 @@ package struct BucketSettings: Sendable {
       case .versioning: try addVersioning(root)
       case .locks: try addLocks(root)
       case .lifecycle: try addLifecycle(root)
-      case .cors: set(kind, text, try S3CORS(root, for: bucket).rules)
+      case .cors: try addCORS(root)
       case .tagging: set(kind, text, effects: try S3Tags(root, of: .bucket).tags.map { "\($0.key)=\($0.value)" })
       // A store that does not support policies may respond with the bucket's listing.
-      case .policy: break
+      case .policy: unknownKinds.insert(kind)
       }
     } catch {
       guard !kind.isAboutVersions else { throw UnreadableResponse(Self.sanitized(error.message)) }
       recordNotCopied("its \(kind.displayName): \(error.message)")
+      // A policy that kvnode cannot express opens nothing here, so the bucket counts as closed.
+      let isPolicy = kind == .policy && text.first { $0 > HTTPByte.space } == UInt8(ascii: "{")
+      if !isPolicy { unknownKinds.insert(kind) }
     }
   }
 
@@ -119,22 +139,34 @@ package struct BucketSettings: Sendable {
 
   /// Adds the supported lifecycle rules. Rules can be dropped individually, since omitting one only keeps more data.
   private mutating func addLifecycle(_ root: XMLElement) throws(S3Error) {
-    var possible: [XMLElement] = []
+    _ = try S3Lifecycle(XMLElement(name: root.name), for: bucket)
+    var possible: [Entry] = []
     for var rule in root.all("Rule") {
       let (name, actionCount) = (rule["ID"]?.text ?? "", rule.children.count)
       rule.children.removeAll { $0.name.hasSuffix("Transition") }
       let hasTransitions = rule.children.count < actionCount
       if hasTransitions { recordNotCopied("the transitions of the lifecycle rule '\(name)': kvnode has no tiers") }
       do throws(S3Error) {
-        _ = try S3Lifecycle(XMLElement(name: root.name, children: [rule]), for: bucket)
-        possible.append(rule)
+        let shown = try S3Lifecycle(XMLElement(name: root.name, children: [rule]), for: bucket).rules
+        possible.append(lifecycleEntry(rule, shown))
       } catch {
         let hasOtherAction = rule.children.contains { !["ID", "Status", "Filter", "Prefix"].contains($0.name) }
         if hasOtherAction || !hasTransitions { recordNotCopied("the lifecycle rule '\(name)': \(error.message)") }
       }
     }
-    let document = XMLElement(name: root.name, children: possible)
-    let rules = try S3Lifecycle(document, for: bucket).rules.map { rule in
+    _ = try S3Lifecycle(XMLElement(name: root.name, children: possible.map(\.element)), for: bucket)
+    set(.lifecycle, root.name, possible)
+  }
+
+  private func lifecycleEntry(_ element: XMLElement, _ shown: [PrefixRule]) -> Entry {
+    if let exact = shown.first.flatMap(bucket.exactExpiryRule) {
+      let plain = PrefixRule(prefix: exact.prefix, .expiry(Expiry(exact.expiry?.moment)))
+      return Entry(element: element, rules: [exact], prerequisite: plain)
+    }
+    var element = element
+    // Any other ID of kvctl adds nothing to what the element says, and this cluster would refuse it.
+    element.children.removeAll { $0.name == "ID" && $0.text.hasPrefix(S3BucketRules.kvctlIDPrefix) }
+    let rules = shown.map { rule in
       // A rule without any time stands for ExpiredObjectDeleteMarker.
       guard var expiry = rule.expiry, expiry.moment == nil, expiry.uploadSeconds == nil, !expiry.isAboutVersions else {
         return rule
@@ -142,12 +174,38 @@ package struct BucketSettings: Sendable {
       expiry.removesLoneMarkers = true
       return PrefixRule(prefix: rule.prefix, .expiry(expiry))
     }
-    set(.lifecycle, XMLWriter.document(document), rules)
+    return Entry(element: element, rules: rules)
+  }
+
+  private mutating func addCORS(_ root: XMLElement) throws(S3Error) {
+    var possible: [Entry] = []
+    for (element, rule) in zip(root.children, try S3CORS(root, for: bucket).rules) {
+      guard let id = rule.name, id.hasPrefix(S3BucketRules.kvctlIDPrefix) else {
+        possible.append(Entry(element: element, rules: [rule]))
+        continue
+      }
+      guard let exact = bucket.exactOriginsRule(behind: rule) else {
+        recordNotCopied("the CORS rule '\(id)': S3 does not show its whole prefix")
+        continue
+      }
+      possible.append(Entry(element: element, rules: [exact], prerequisite: exact))
+    }
+    set(.cors, root.name, possible)
+  }
+
+  private mutating func set(_ kind: Kind, _ rootName: String, _ entries: [Entry]) {
+    let root = XMLElement(name: rootName, children: entries.map(\.element))
+    set(kind, XMLWriter.document(root), entries.flatMap(\.rules))
+    settings[kind]?.entries = entries
   }
 
   private mutating func set(_ kind: Kind, _ document: [UInt8], _ rules: [PrefixRule]) {
-    set(kind, document, effects: rules.map { "\(PrintableText.escape($0.prefix)) \($0.text)" }.sorted())
+    set(kind, document, effects: rules.map(Self.effect).sorted())
+    settings[kind]?.rules = rules
   }
+
+  /// Returns a rule's line in `Setting.effects`.
+  static func effect(of rule: PrefixRule) -> String { sanitized("\(PrintableText.escape(rule.prefix)) \(rule.text)") }
 
   private mutating func set(_ kind: Kind, _ document: [UInt8], effects: [String]) {
     settings[kind] = effects.isEmpty ? nil : Setting(document: document, effects: effects.map(Self.sanitized))

@@ -20,10 +20,11 @@ package struct GroupReconciliation<Stores: SlotSites> {
     let key: [UInt8]
     let histories: KeyVersions?
     let changes: Bool
-    let amends: Bool
+    /// Whether only a request for single versions can show if the key is complete.
+    let needsCheck: Bool
     let dueMilliseconds: Int64?
 
-    var needsWork: Bool { changes || amends || histories == nil }
+    var needsWork: Bool { changes || needsCheck || histories == nil }
   }
 
   private let group: Int
@@ -96,13 +97,13 @@ package struct GroupReconciliation<Stores: SlotSites> {
         !wanted.contains(where: \.listed.value.isDamaged)
       else {
         let due = sites.nowMilliseconds + KeyUpkeep.recheckDelayMilliseconds
-        return Finding(key: key, histories: nil, changes: false, amends: false, dueMilliseconds: due)
+        return Finding(key: key, histories: nil, changes: false, needsCheck: false, dueMilliseconds: due)
       }
       let histories = KeyVersions(key: key, source: asListedByS3(wanted), target: present.map(TargetVersion.init))
-      let upkeep = sites.upkeep(histories)
+      let (plan, upkeep) = (sites.plan(histories), sites.upkeep(histories))
       return Finding(
-        key: key, histories: histories, changes: !sites.plan(histories).isDone || upkeep?.removals.isEmpty == false,
-        amends: upkeep?.amendments.isEmpty == false, dueMilliseconds: upkeep?.dueMilliseconds)
+        key: key, histories: histories, changes: !plan.isDone || upkeep?.removals.isEmpty == false,
+        needsCheck: upkeep?.amendments.isEmpty == false || !plan.gaps.isEmpty, dueMilliseconds: upkeep?.dueMilliseconds)
     }
   }
 

@@ -43,9 +43,9 @@ package struct KeyUpkeep: Sendable {
   package private(set) var dueMilliseconds: Int64?
 
   /// Plans the upkeep. `missingSince` receives all versions that the source lacks, and returns since when each is known
-  /// to be missing. It returns nil if the source has no versioning, and so has lost each version when it was replaced.
-  package init(_ histories: KeyVersions, _ policy: SitePolicy, missingSince: ([VersionName]) -> [Int64]?) {
-    guard !histories.isSourceInconsistent, histories.source.count <= KeyVersions.versionsMax else { return }
+  /// to be missing. The keep time starts no earlier than that, whatever the source's settings are.
+  package init(_ histories: KeyVersions, _ policy: SitePolicy, missingSince: ([VersionName]) -> [Int64]) {
+    guard !histories.source.isInconsistent, histories.source.count <= KeyVersions.versionsMax else { return }
     amendments = histories.pairs.filter { source, target in
       guard let hash = source.detailsHash, let lock = source.lock else {
         return policy.detectsTagAndLockChanges && (source.isCurrent || histories.source.count <= SlotKey.versionsMax)
@@ -61,7 +61,7 @@ package struct KeyUpkeep: Sendable {
     let times = missingSince(missing.map(\.name))
     for (index, version) in missing.enumerated() {
       guard let end = Self.endMilliseconds(of: version, histories, policy) else { continue }
-      plan(version, max(end, (times?[index] ?? 0) + Int64(policy.keepSeconds) * 1000), policy)
+      plan(version, max(end, times[index] + Int64(policy.keepSeconds) * 1000), policy)
     }
     removals.reverse()
   }

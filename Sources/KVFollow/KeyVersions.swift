@@ -6,7 +6,7 @@ package struct Fingerprint: Hashable, Sendable {
   /// The time at which the version was stored, since 1970.
   package let storedAtMilliseconds: Int64
   package let byteCount: Int
-  /// The S3 ETag without quotes; nil for a delete marker.
+  /// The S3 ETag without quotes; nil for a delete marker, and empty if the store gives the value none.
   package let entityTag: String?
 
   package init(storedAtMilliseconds: Int64, byteCount: Int = 0, entityTag: String? = nil) {
@@ -15,6 +15,7 @@ package struct Fingerprint: Hashable, Sendable {
   }
 
   package var isMarker: Bool { entityTag == nil }
+  package var lacksTag: Bool { entityTag?.isEmpty == true }
 
   fileprivate var inWholeSeconds: Fingerprint {
     Fingerprint(storedAtMilliseconds: storedAtMilliseconds / 1000 * 1000, byteCount: byteCount, entityTag: entityTag)
@@ -32,7 +33,9 @@ package struct SourceVersion: KeyedVersion, Equatable {
   /// The source's version id; nil in a bucket without versioning.
   package let id: String?
   package let fingerprint: Fingerprint
-  package let isCurrent: Bool
+  package internal(set) var isCurrent: Bool
+  /// Whether the storage class is one that cannot be read until the version is restored.
+  package var isArchived = false
   /// A hash of the version's metadata and tags. Only the listing of a slot provides it and `lock`.
   package var detailsHash: UInt64?
   package var lock: VersionLock?
@@ -88,6 +91,7 @@ package struct KeyVersions: Sendable {
 
   package init(key: [UInt8], source: [SourceVersion], target: [TargetVersion]) {
     (self.key, self.source) = (key, source)
+    let target = Self.withoutTags(target, like: source)
     // Match times at the precision of whole seconds, which is all that S3 lists without versioning. A former first site
     // knows the milliseconds of the values that it has sent, and so does a source once versioning is enabled.
     guard let plain = source.first(where: { $0.id == nil || $0.sourceMetadata.isNull })?.fingerprint else {
@@ -99,6 +103,20 @@ package struct KeyVersions: Sendable {
       if version.fingerprint.inWholeSeconds == plain || version.fingerprint == plain.inWholeSeconds {
         alike.fingerprint = plain
       }
+      return alike
+    }
+  }
+
+  /// Matches the values that have no ETag at the source by their time and size, since their copies do have one.
+  private static func withoutTags(_ target: [TargetVersion], like source: [SourceVersion]) -> [TargetVersion] {
+    let untagged = Set(source.lazy.map(\.fingerprint).filter(\.lacksTag))
+    guard !untagged.isEmpty else { return target }
+    let tagged = Set(source.map(\.fingerprint))
+    return target.map { version in
+      var (alike, own) = (version, version.fingerprint)
+      guard !own.isMarker, !tagged.contains(own) else { return version }
+      own = Fingerprint(storedAtMilliseconds: own.storedAtMilliseconds, byteCount: own.byteCount, entityTag: "")
+      if untagged.contains(own) { alike.fingerprint = own }
       return alike
     }
   }
@@ -129,13 +147,18 @@ package final class VersionListReader<Version: KeyedVersion, Failure: Error> {
 }
 
 extension KeyVersions {
-  /// Returns the versions of the next key in either listing; nil after the last key. A key that a store lists out of
-  /// order is returned twice, each time with the versions of one store.
+  /// Returns the versions of the next key in any of the listings, and whether the source's plain listing (`witness`)
+  /// agrees with them; nil after the last key. A key that a store lists out of order is returned twice, each time with
+  /// the versions of one store.
   package static func next<Failure>(
-    of source: VersionListReader<SourceVersion, Failure>, and target: VersionListReader<TargetVersion, Failure>
-  ) async throws(Failure) -> KeyVersions? {
-    let keys = [try await target.nextKey(), try await source.nextKey()].compactMap(\.self)
-    guard let key = keys.min(by: { $0.lexicographicallyPrecedes($1) }) else { return nil }
-    return KeyVersions(key: key, source: try await source.readVersions(key), target: try await target.readVersions(key))
+    of source: VersionListReader<SourceVersion, Failure>, and target: VersionListReader<TargetVersion, Failure>,
+    witness: VersionListReader<SourceVersion, Failure>? = nil
+  ) async throws(Failure) -> (histories: KeyVersions, isConfirmed: Bool)? {
+    let keys = [try await target.nextKey(), try await source.nextKey(), try await witness?.nextKey()]
+    guard let key = keys.compactMap(\.self).min(by: { $0.lexicographicallyPrecedes($1) }) else { return nil }
+    let (listed, current) = (try await source.readVersions(key), try await witness?.readVersions(key).first)
+    let isConfirmed = witness == nil || listed.agrees(withCurrent: current)
+    let versions = isConfirmed ? listed : listed.corrected(byCurrent: current)
+    return (KeyVersions(key: key, source: versions, target: try await target.readVersions(key)), isConfirmed)
   }
 }

@@ -53,15 +53,33 @@ package struct SourcePage: Equatable, Sendable {
     var following = request
     let position =
       request.listsVersions
-      ? [
-        "key-marker": try document["NextKeyMarker"].map { name throws(UnreadableResponse) in
-          try Self.bytes(name, isEncoded: isEncoded)
-        }, "version-id-marker": document["NextVersionIdMarker"].map { Array($0.trimmedText.utf8) },
-      ] : ["continuation-token": document["NextContinuationToken"].map { Array($0.trimmedText.utf8) }]
+      ? versionPosition(document, isEncoded: isEncoded, request)
+      : ["continuation-token": document["NextContinuationToken"].map { Array($0.trimmedText.utf8) }]
     following.position = position.compactMapValues { $0?.isEmpty == false ? $0 : nil }
     guard following.position[request.listsVersions ? "key-marker" : "continuation-token"] != nil, following != request
     else { throw UnreadableResponse("the listing is cut short, and does not say where it goes on") }
     next = following
+  }
+
+  /// Returns the parameters that continue a listing of versions. The page's markers are used only if they name its last
+  /// key, because a wrong marker would skip keys: Ceph's gateway encodes the keys of a page, but not its marker.
+  private func versionPosition(_ document: XMLElement, isEncoded: Bool, _ request: SourceListRequest)
+    -> [String: [UInt8]?]
+  {
+    guard let marker = document["NextKeyMarker"], !marker.text.isEmpty else { return [:] }
+    let readings = [try? Self.bytes(marker, isEncoded: isEncoded), Array(marker.text.utf8)].compactMap(\.self)
+    let id = document["NextVersionIdMarker"].map { Array($0.trimmedText.utf8) }
+    guard let last = versions.last else {
+      // The earlier reading cannot skip a key.
+      let ahead = readings.filter { !$0.lexicographicallyPrecedes(request.position["key-marker"] ?? []) }
+      return ["key-marker": ahead.min { $0.lexicographicallyPrecedes($1) } ?? readings[0], "version-id-marker": id]
+    }
+    let key = Array(last.key.dropFirst(request.bucket.utf8.count + 1))
+    // MinIO appends the name of its cache to the key.
+    guard let fitting = readings.first(where: { $0 == key || $0.starts(with: key + "[minio_cache:".utf8) }) else {
+      return ["key-marker": key, "version-id-marker": last.id.map { Array($0.utf8) }]
+    }
+    return ["key-marker": fitting, "version-id-marker": id]
   }
 
   /// Merges delete markers and values into listing order. Some stores put all markers of a page before or after all
@@ -94,13 +112,16 @@ package struct SourcePage: Equatable, Sendable {
       let isCurrent = request.listsVersions ? entry["IsLatest"].flatMap({ Bool($0.trimmedText) }) : true,
       !request.listsVersions || id?.isEmpty == false
     else { throw UnreadableResponse("an entry lacks its key, time, size or version") }
-    let (key, tag) = (try bytes(name, isEncoded: isEncoded), isMarker ? nil : entityTag(in: entry["ETag"]?.trimmedText))
-    guard !key.isEmpty, key.starts(with: request.prefix), isMarker || tag != nil else {
-      throw UnreadableResponse("'\(PrintableText.escape(key))' has no ETag, or was not asked for")
+    let key = try bytes(name, isEncoded: isEncoded)
+    guard key.starts(with: request.prefix) else {
+      throw UnreadableResponse("'\(PrintableText.escape(key))' was not asked for")
     }
-    return SourceVersion(
+    let tag = isMarker ? nil : entityTag(in: entry["ETag"]?.trimmedText) ?? ""
+    var version = SourceVersion(
       key: Array("\(request.bucket)/".utf8) + key, id: id,
       Fingerprint(storedAtMilliseconds: time, byteCount: byteCount, entityTag: tag), isCurrent: isCurrent)
+    version.isArchived = ["GLACIER", "DEEP_ARCHIVE"].contains(entry["StorageClass"]?.trimmedText)
+    return version
   }
 
   /// Returns an ETag without its quotes; nil if it is missing or cannot be stored.

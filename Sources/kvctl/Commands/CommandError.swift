@@ -16,6 +16,12 @@ struct CommandError: Error, Equatable, Sendable {
     case dataDirectoryDenied
     /// rrsync(1) refused a path that contains `..`.
     case parentPathRefused
+    /// A version of the source can never be copied as it is.
+    case versionRefused
+    /// An import has put off a deletion until it knows how many there are.
+    case deletionDeferred
+    /// The first site was restored, or is another cluster.
+    case sourceReplaced
   }
 
   let status: ExitStatus

@@ -23,7 +23,8 @@ struct Follow: ParsableCommand {
 
       With --once, the command imports the values and ends; other clients can then write again. A second run copies \
       only the differences, and deletes imported values that the source no longer has. Values that clients have \
-      written here are kept. The exit status is 0 only if a final comparison finds that nothing is missing here.
+      written here are kept. The exit status is 0 only if a final comparison finds that nothing is missing here. A \
+      version that the source refuses permanently is skipped, and its key is named.
       """)
 
   @Argument(help: "A bucket, such as photos/, or a prefix in one. It gets the same name here.")
@@ -59,6 +60,23 @@ struct Follow: ParsableCommand {
     help: "Let old versions expire even after a mass deletion at the source.")
   var trustsDeletions = false
 
+  @Flag(help: "Continue although the first site was restored or is another cluster; its state then replaces this one.")
+  var acceptRestore = false
+
+  @Flag(
+    help: """
+      This is the first site, which catches up with its second: keep nothing new after kvctl unfollow (the default if \
+      the sites look like that).
+      """)
+  var goBack = false
+
+  @Flag(
+    help: "Accept the keys that are named because they cannot be copied: exit with 0, and end the status's warning.")
+  var acceptMissing = false
+
+  @Flag(help: "With --once, import only the current versions.")
+  var currentOnly = false
+
   @OptionGroup var sourceOptions: SourceOptions
 
   @Flag(
@@ -86,6 +104,10 @@ struct Follow: ParsableCommand {
   func validate() throws {
     guard (prefix == nil) == all else { throw ValidationError("name either a bucket, such as photos/, or --all") }
     guard once || !verify else { throw ValidationError("--verify needs --once") }
+    guard once || !currentOnly else { throw ValidationError("--current-only needs --once") }
+    guard !once || !acceptRestore && !goBack else {
+      throw ValidationError("--accept-restore and --go-back are for a second site; leave them out, or --once")
+    }
     guard !once || keep == nil && directory == nil && !trustsDeletions && !acceptDeletions else {
       throw ValidationError(
         "--keep, --directory and the options about deletions are for a second site; leave them out, or --once")
@@ -129,7 +151,8 @@ struct Follow: ParsableCommand {
     return ImportContext(
       listing: listing, source: source, nodes: nodes,
       rate: RateLimit(bytesPerSecond: rateOption.rate?.bytes, taskCount: jobs),
-      taskCount: jobs, verifiesTags: !trustsBytes, showsProgress: !progress.isOff,
+      taskCount: jobs, verifiesTags: !trustsBytes, showsProgress: !progress.isOff, isCurrentOnly: currentOnly,
+      acceptsMissingKeys: acceptMissing,
       policy: once ? nil : SitePolicy(keepSeconds: seconds ?? 0, nowMilliseconds: Moment.now.milliseconds))
   }
 
@@ -151,7 +174,8 @@ struct Follow: ParsableCommand {
     ]
     let site = SiteSetup(
       arguments: sourceOptions.arguments + options.compactMap(\.self), files: try sourceOptions.files(),
-      parent: directory, resumesVersionRemoval: acceptDeletions || trustsDeletions)
+      parent: directory, resumesVersionRemoval: acceptDeletions || trustsDeletions,
+      options: SitePlan.Options(acceptsRestore: acceptRestore, goesBack: goBack))
     if !dryRun { try site.prepare() }
     return site
   }

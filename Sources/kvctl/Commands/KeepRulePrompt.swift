@@ -14,7 +14,9 @@ struct KeepRulePrompt: Sendable {
   /// existing keep rule is shortened or removed.
   func ask(_ nodes: Nodes) async throws(CommandError) {
     var rules = try await PrefixRules.read(nodes)
-    guard let before = rules.keepSecondsByPrefix[prefix], seconds ?? 0 < before else { return }
+    // A removal takes the temporary keep rule with it.
+    let temporary = seconds == nil ? rules.temporaryKeeps.removeValue(forKey: prefix) : nil
+    guard let before = rules.keepSecondsByPrefix[prefix] ?? temporary?.seconds, seconds ?? 0 < before else { return }
     rules.keepSecondsByPrefix[prefix] = seconds
     let text: String
     do throws(CommandError) { text = try await lossDescription(by: rules, nodes) } catch {

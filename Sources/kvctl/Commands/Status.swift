@@ -36,7 +36,10 @@ struct Status: ParsableCommand {
       try Runtime.run { () async throws(CommandError) in
         if watch { try await Status.watch(client, isJSON: isJSON) }
         if wait { return try await SettlingWait(client: client).run(isJSON: isJSON) }
-        let report = await client.report()
+        var report = await client.report()
+        if !isJSON, report.entries.contains(where: { $0.status?.followedPrefixesText != nil }) {
+          report.followerRemarks = (try? await PrefixRules.read(client.nodes))?.followerRemarks ?? []
+        }
         try StandardOutput().write(Status.text(report, isJSON: isJSON))
         guard !report.problems.isEmpty else { return }
         // On a terminal, the problems have just been shown in detail, so no summary is needed.

@@ -14,7 +14,8 @@ struct Unfollow: ParsableCommand {
     discussion:
       """
       Use this command to fail over from the first site or to abandon an import. The source need not be reachable. \
-      The follower stops automatically. Values, versions and the keep rule are kept.
+      The follower stops automatically. Values, versions and the keep rule are kept. A temporary keep rule, as set by \
+      kvctl follow --go-back, takes no new versions afterwards.
       """
   )
 
@@ -57,11 +58,17 @@ struct Unfollow: ParsableCommand {
       // rule.
       let age = Int(max(rules.now.milliseconds - since.milliseconds, 0) / 1000)
       let seconds = min((age + (rules.keepSeconds(of: prefix) ?? 0)) / 86_400 * 86_400 + 86_400, Expiry.secondsMax)
-      try await client.change(.setRules(prefix: prefix, [.keep(seconds: seconds)]))
+      let isTemporary = rules.openTemporaryKeepSeconds(of: prefix) != nil
+      let effect: PrefixRule.Effect = isTemporary ? .temporaryKeep(.init(seconds: seconds)) : .keep(seconds: seconds)
+      try await client.change(.setRules(prefix: prefix, [effect]))
       try StandardOutput().write(
         "\(name): old versions now stay for \(Quantity.spanInWords(seconds: seconds)), so that kvctl undo finds all\n")
     }
     try await client.change(.removeRules(prefix: prefix, [.following]))
     try StandardOutput().write("\(name): clients can write here; it is \(rule?.progress ?? "an incomplete import")\n")
+    let closing = rules.openTemporaryKeepSeconds(of: prefix).map { _ in
+      "the temporary keep rule keeps the old versions that it has until their time is over, and no new ones"
+    }
+    try StandardOutput().write(((rule?.remarks ?? []) + [closing].compactMap(\.self)).map { "  \($0)\n" }.joined())
   }
 }

@@ -5,41 +5,6 @@ import KVHTTP
 import KVLinux
 import KVS3
 
-/// The settings and resources shared by all work on importing or following one prefix.
-struct ImportContext: Sendable {
-  /// The listing request that selects all keys to import. Its `isOfVersions` is set once the source's versioning is
-  /// known.
-  var listing: SourceListRequest
-  var source: SourceStore
-  let nodes: Nodes
-  let rate: RateLimit
-  let taskCount: Int
-  /// Whether ETags that look like digests are used to verify the bytes.
-  let verifiesTags: Bool
-  let showsProgress: Bool
-
-  /// This cluster's rules, as read before the import or the current pass.
-  var rules: PrefixRules?
-  /// The follower's retention policy, or nil for a one-time import. The rules may keep the versions of some keys for
-  /// longer.
-  var policy: SitePolicy?
-  /// Set only in a running follower, as is `deletionGuard`.
-  var missingVersions: MissingVersions?
-  var deletionGuard: DeletionGuard?
-
-  var prefix: [UInt8] { listing.prefixWithBucket }
-  /// The number of threads, which compute the ETags of multipart objects.
-  var threadCount: Int { min(taskCount, 4) }
-  var name: String { PrintableText.escape(prefix) }
-
-  func expiredBeforeMilliseconds(_ key: [UInt8]) -> Int64? {
-    guard let rules, let seconds = rules.lifecycleSeconds.filter({ key.starts(with: $0.key) }).values.min() else {
-      return nil
-    }
-    return rules.now.earlier(bySeconds: seconds).milliseconds
-  }
-}
-
 /// Access to the source store and to this cluster for the import logic of KVFollow, over the connections of one task.
 struct ClusterSites: SlotSites {
   var context: ImportContext
@@ -54,14 +19,26 @@ struct ClusterSites: SlotSites {
   func policy(for key: [UInt8]) -> SitePolicy? {
     guard var policy = context.policy else { return nil }
     policy.keepSeconds = max(policy.keepSeconds, context.rules?.keepSeconds(of: key) ?? 0)
+    // A mass deletion may be detected in the middle of a pass.
+    if context.deletionGuard?.isHolding == true { policy.isRemovalPaused = true }
     return policy
   }
 
   var nowMilliseconds: Int64 { Moment.now.milliseconds }
 
-  func missingSince(_ versions: [VersionName], of key: [UInt8]) -> [Int64]? {
-    context.listing.listsVersions
-      ? context.missingVersions?.missingSince(versions, of: key, atMilliseconds: nowMilliseconds) : nil
+  var listsVersions: Bool { context.listing.listsVersions }
+
+  func missingSince(_ versions: [VersionName], of key: [UInt8]) -> [Int64] {
+    let now = nowMilliseconds
+    return context.missingVersions?.missingSince(versions, of: key, atMilliseconds: now) ?? versions.map { _ in now }
+  }
+
+  func confirmSourceIdentity() async throws(CommandError) {
+    guard let accepted = context.acceptedSite else { return }
+    do throws(CommandError) { try await context.checkSourceContinues(accepted, connections) } catch {
+      if error.cause == .sourceReplaced { report.end(with: error) }
+      throw error
+    }
   }
 
   func sourceSlots(_ request: SlotsRequest) async throws(CommandError) -> SlotsResponse {
@@ -86,7 +63,15 @@ struct ClusterSites: SlotSites {
   }
 
   func sourceHistory(of key: [UInt8]) async throws(CommandError) -> [SourceVersion] {
-    let (bucket, isOfVersions) = (context.listing.bucket, context.listing.listsVersions)
+    try await sourceEntries(of: key, isOfVersions: listsVersions)
+  }
+
+  func sourceCurrent(of key: [UInt8]) async throws(CommandError) -> SourceVersion? {
+    try await sourceEntries(of: key, isOfVersions: false).first
+  }
+
+  private func sourceEntries(of key: [UInt8], isOfVersions: Bool) async throws(CommandError) -> [SourceVersion] {
+    let bucket = context.listing.bucket
     var request = SourceListRequest(
       bucket: bucket, prefix: Array(key.dropFirst(bucket.utf8.count + 1)), listsVersions: isOfVersions)
     // The listing continues with longer keys, which are not needed, so keep the page small.
@@ -103,6 +88,8 @@ struct ClusterSites: SlotSites {
       let (connection, answer) = try await source.begin("GET", HTTPTarget(s3: key), [:], connections, subject: subject)
       if answer.status == 200 { return false }
       let reply = try await source.finish(answer, to: "GET", over: connection, connections)
+      // kvnode, like S3, rejects an absent key that has a C1 control character.
+      if reply.code == "InvalidURI", S3ObjectKey.hasC1Control(key) { return true }
       guard answer.status == 404, reply.code == "NoSuchKey" else { throw source.failure(reply, subject) }
       return !context.listing.listsVersions || answer.fields["x-amz-delete-marker"] != "true"
     }
@@ -124,16 +111,42 @@ struct ClusterSites: SlotSites {
     }
   }
 
-  func copy(_ version: SourceVersion, over present: ExpectedKeyState) async throws(CommandError) -> ExpectedKeyState? {
-    if let refusal = tally.value.outOfSpaceError { throw refusal }
+  func copy(_ version: SourceVersion, over present: ExpectedKeyState) async throws(CommandError) -> CopyResult {
+    if let reason = context.refusals.reason(for: version) { return .refused(reason: reason) }
+    if let full = tally.value.outOfSpace, version.fingerprint.byteCount >= full.byteCount { throw full.error }
     let wanted: SourceDownload.Wanted = context.policy != nil && version.id == nil ? .latest : .listed
+    do throws(CommandError) {
+      return CopyResult(try await objectCopy(of: version, wanted)?.run(over: present))
+    } catch {
+      guard error.cause == .versionRefused else { throw error }
+      context.refusals.record(error.line.reason, for: version)
+      return .refused(reason: error.line.reason)
+    }
+  }
+
+  func refusal(of version: SourceVersion) async throws(CommandError) -> String? {
+    if context.refusals.hasVerdict(for: version) { return context.refusals.reason(for: version) }
+    var reason: String?
+    do throws(CommandError) { try await objectCopy(of: version, .listed)?.checkIsPossible() } catch {
+      guard error.cause == .versionRefused else { throw error }
+      reason = error.line.reason
+    }
+    context.refusals.record(reason, for: version)
+    return reason
+  }
+
+  /// Opens the download of a version. Returns nil if the source no longer has it.
+  private func objectCopy(of version: SourceVersion, _ wanted: SourceDownload.Wanted) async throws(CommandError)
+    -> ObjectCopy?
+  {
     guard let download = try await SourceDownload(version, context.source, connections, wanted) else { return nil }
-    return try await ObjectCopy(key: try Self.key(version.key), download: download, sites: self).run(over: present)
+    return ObjectCopy(key: try Self.key(version.key), download: download, sites: self)
   }
 
   func delete(as marker: SourceVersion, over present: ExpectedKeyState) async throws(CommandError) -> ExpectedKeyState?
   {
     let key = try Self.key(marker.key)
+    if marker.id == nil { try context.deletionAllowance?.take() }
     try context.deletionGuard?.recordDeletion()
     let head = HTTPRequestHead(
       method: "DELETE", target: HTTPTarget(key: key.bytes), fields: fields(of: marker, over: present))
@@ -166,15 +179,15 @@ struct ClusterSites: SlotSites {
   }
 
   /// Reads the response to a write. Returns false if the write's precondition failed.
-  func wasApplied(_ answer: HTTPResponseHead, _ method: String, over connection: NodeConnection)
+  func wasApplied(_ answer: HTTPResponseHead, _ method: String, byteCount: Int = 0, over connection: NodeConnection)
     async throws(CommandError)
     -> Bool
   {
     guard (200...299).contains(answer.status) || answer.status == 412 else {
       let error = try await connection.failure(answer, method: method)
       if answer.status == 507, context.policy != nil {
-        // A follower continues the pass, because its removals free space.
-        tally.update { $0.outOfSpaceError = error }
+        // A follower continues the pass, because smaller values may fit and its removals free space.
+        tally.update { $0.outOfSpace = (error, min(byteCount, $0.outOfSpace?.byteCount ?? .max)) }
       } else if [401, 403, 409, 507].contains(answer.status) {
         // The access key is revoked, the rule removed, or the disks are full, so all other keys would fail too.
         report.end(with: error)

@@ -42,6 +42,8 @@ final class DeletionGuard: Sendable {
     state.withLock { ($0.valueCount, $0.confirmedCount) = (valueCount > 0 ? valueCount : $0.valueCount, 0) }
   }
 
+  var isHolding: Bool { state.withLock { $0.isHolding } }
+
   func recordDeletion() throws(CommandError) {
     try state.withLock { state throws(CommandError) in
       guard state.confirmedCount == 0 else { return state.confirmedCount -= 1 }

@@ -6,12 +6,8 @@ import KVLinux
 /// Follows one prefix of a source store, running pass after pass until the prefix's rule is removed. An instance must
 /// be used by only one task.
 final class Follower {
-  private static let pause = Duration.seconds(1)
   private static let pauseAfterFailure = Duration.seconds(5)
-  /// The bounds of the pause between passes over a source without digests. Within them, the pause is as long as the
-  /// last pass took.
-  private static let listingPauseBounds = (min: Duration.seconds(10), max: Duration.seconds(300))
-  /// How often this host's configuration and the source's versioning are read again.
+  /// How often this host's configuration and the settings of the source are read again.
   private static let refreshPeriod = Duration.seconds(60)
 
   private let directory: FollowerDirectory
@@ -20,6 +16,11 @@ final class Follower {
   private let deletionGuard: DeletionGuard?
   private let load: () throws(CommandError) -> ImportContext
   private let reportedKeys = KeyWork.ReportedKeys()
+  private let backgroundCopies: BackgroundCopies
+  private var settings: SettingsWatch
+  private var skippedKeys: SkippedKeys
+  private var checklist: [String] = []
+  private var pacing = PassPacing()
   private var context: ImportContext
   private var connections: ConnectionCache
   /// The time of the next refresh, or nil until the source's settings have been read.
@@ -32,7 +33,7 @@ final class Follower {
   private var listedValueCount = 0
   /// The number of entries in slot listings since the last log line.
   private var listedCount = 0
-  private var failure: String?
+  private var failure: CommandError?
 
   init(
     in directory: FollowerDirectory, _ reporter: ProgressReporter, watchesDeletions: Bool,
@@ -42,6 +43,8 @@ final class Follower {
   {
     (self.directory, self.reporter, self.load, context) = (directory, reporter, load, try load())
     connections = ConnectionCache(context.nodes)
+    backgroundCopies = BackgroundCopies(taskCount: context.taskCount, bytesPerSecond: context.rate.bytesPerSecond)
+    (settings, skippedKeys) = (SettingsWatch(in: directory), try SkippedKeys(in: directory))
     deletionGuard = watchesDeletions ? try DeletionGuard(in: directory) : nil
   }
 
@@ -52,10 +55,10 @@ final class Follower {
       do throws(CommandError) {
         guard let next = try await step() else { break }
         pause = next
-        record(failure: nil)
+        record(nil)
       } catch {
         pause = Self.pauseAfterFailure
-        record(failure: error.message)
+        record(error)
       }
       _ = await IOExecutor.current.wait(until: .after(pause))
     }
@@ -78,23 +81,35 @@ final class Follower {
       rule.source == context.source.address.description
     else { return nil }
     let isHolding = try isVersionRemovalPaused(rule)
-    hasBegun = true
+    if !exchange(&hasBegun, with: true) { skippedKeys.assumeAtLeast(rule.skippedKeyCount) }
     reporter.selectRule(since, of: context.prefix, context.nodes, isHolding: isHolding)
     completeUpTo = [completeUpTo, rule.completeUpTo].compactMap(\.self).max()
     (context.rules, context.policy) = (rules, try policy(by: rules, isHolding: isHolding))
-    if isRefreshed { try await refreshSettings() }
-    let hasDigests = try await runPass()
+    publishDetails()
+    try await checkSource(isRefreshed: isRefreshed, reported: rule.acceptedSite)
     // Use the earlier of this host's clock and the cluster's.
-    let proven = min(start, rules.now)
-    completeUpTo = proven
-    reporter.update { $0.completeUpToMilliseconds = proven.milliseconds }
-    return hasDigests
-      ? Self.pause : min(max(Instant.now.since(began), Self.listingPauseBounds.min), Self.listingPauseBounds.max)
+    backgroundCopies.beginPass(at: min(start, rules.now))
+    let (tally, groupCount) = try await runPass()
+    try skippedKeys.update(from: tally)
+    publishDetails()
+    if let proven = backgroundCopies.endSuccessfulPass().map({ min($0, rules.now) }) {
+      completeUpTo = proven
+      reporter.update { $0.completeUpToMilliseconds = proven.milliseconds }
+    }
+    if let failure = backgroundCopies.failure { throw failure }
+    if backgroundCopies.hasLeftOutKeys { return PassPacing.shortest }
+    guard let groupCount else { return PassPacing.pause(afterListingFor: Instant.now.since(began)) }
+    return pacing.pause(
+      afterVisiting: groupCount, hasChanges: tally.changesText != nil,
+      openKeyCount: tally.skippedKeyCount + backgroundCopies.behindCount)
   }
 
   private func reload() throws(CommandError) {
-    context = try load()
+    let fresh = try load()
+    // The background copies still use the rate limit and the refusals, so both are kept.
+    (context.source, context.nodes) = (fresh.source, fresh.nodes)
     (context.missingVersions, context.deletionGuard) = (directory.missingVersions, deletionGuard)
+    (context.backgroundCopies, context.acceptedSite) = (backgroundCopies, try directory.readAcceptedSite())
     (connections, nextRefresh) = (ConnectionCache(context.nodes), nil)
   }
 
@@ -118,44 +133,65 @@ final class Follower {
     return policy
   }
 
-  /// Copies only the bucket settings that versions need. An attacker at the source must not be able to make the copy
-  /// public, let it expire, or lock later writes.
-  private func refreshSettings() async throws(CommandError) {
-    let (bucket, target) = (context.listing.bucket, TargetBucket(context: context))
-    try await context.source.probe(
-      at: HTTPTarget(s3: Array(bucket.utf8), ["versioning": []]), connections, subject: "BUCKET \(bucket)")
-    var settings = try await sourceWithOneRetry.settings(of: bucket, kinds: [.versioning, .locks], connections)
-    settings.dropDefaultRetention()
-    try await target.set(settings.plan(for: try await target.settings(), isEmpty: false).made, like: settings)
-    (context.listing.listsVersions, nextRefresh) = (settings.versioning != nil, .after(Self.refreshPeriod))
+  /// Checks that the source is still the accepted site, and follows its settings.
+  private func checkSource(isRefreshed: Bool, reported: SiteIdentity?) async throws(CommandError) {
+    if isRefreshed {
+      let bucket = context.listing.bucket
+      try await context.source.probe(
+        at: HTTPTarget(s3: Array(bucket.utf8), ["versioning": []]), connections, subject: "BUCKET \(bucket)")
+      let site = try await impatient.describeSource(.all, connections)
+      try adoptIfNoSiteIsAccepted(reported ?? site?.identity)
+      if let accepted = context.acceptedSite { try context.checkContinues(accepted, in: site?.identity) }
+      let followed = Set(context.rules?.followed.keys.map(\.self) ?? [])
+      checklist = await TakeOverChecklist(context, site, followed: followed, connections).lines
+    } else {
+      if let accepted = context.acceptedSite { try await impatient.checkSourceContinues(accepted, connections) }
+      guard try await settings.hasPolicyChanged(impatient, connections) else { return }
+    }
+    context.listing.listsVersions = try await settings.compare(impatient, connections)
+    if isRefreshed { nextRefresh = .after(Self.refreshPeriod) }
+    publishDetails()
   }
 
-  /// The source with a single retry, which suffices because the next pass repeats the request anyway.
-  private var sourceWithOneRetry: SourceStore {
-    var source = context.source
-    source.retries = Retries(retriesMax: 1)
-    return source
+  /// Records the source's identity for a follower that was set up while either site ran an earlier release. A restore
+  /// after the last complete pass still counts as one.
+  private func adoptIfNoSiteIsAccepted(_ identity: SiteIdentity?) throws(CommandError) {
+    guard context.acceptedSite == nil, let identity else { return }
+    let adopted = SiteIdentity(
+      cluster: identity.cluster,
+      seenAtMilliseconds: min(identity.seenAtMilliseconds, completeUpTo?.milliseconds ?? .max),
+      restoredAtMilliseconds: nil)
+    try directory.writeAcceptedSite(adopted)
+    context.acceptedSite = adopted
   }
 
-  /// Runs a pass, and throws unless this cluster then has everything that the source had at the start. Returns whether
-  /// the source provides digests.
-  private func runPass() async throws(CommandError) -> Bool {
-    let digests = try await sourceWithOneRetry.slots(
+  /// The context with a single retry, which suffices because the next pass repeats the request anyway.
+  private var impatient: ImportContext {
+    var impatient = context
+    impatient.source.retries = Retries(retriesMax: 1)
+    return impatient
+  }
+
+  /// Runs a pass, and throws unless it has copied, named or handed to a background copy everything that the source had
+  /// at the start. `groupCount` is the number of visited groups; nil if the source provides no digests.
+  private func runPass() async throws(CommandError) -> (tally: ImportTally, groupCount: Int?) {
+    let digests = try await impatient.source.slots(
       SlotsRequest(prefix: context.prefix), of: context.listing, connections)
     context.policy?.detectsTagAndLockChanges = digests != nil
     let work = KeyWork(context, .copy, reportedKeys: reportedKeys)
+    var groupCount: Int?
     if let digests {
       let notes = try currentNotes()
       deletionGuard?.recordPass(valueCount: notes.valueCount, completeUpTo: completeUpTo)
       let pass = SlotPass(work: work, notes: notes) { [directory] in directory.save(notes, ofGroup: $0) }
-      try await pass.run(source: digests, connections)
+      groupCount = try await pass.run(source: digests, connections)
     } else {
       deletionGuard?.recordPass(valueCount: listedValueCount, completeUpTo: completeUpTo)
       let tally = await ListingPass(work: work).run()
       if !work.report.hasEnded { listedValueCount = tally.objects.valueCount }
     }
     try finishPass(work.tally.value, work.report.counts)
-    return digests != nil
+    return (work.tally.value, groupCount)
   }
 
   private func currentNotes() throws(CommandError) -> SlotDigestCache {
@@ -163,6 +199,7 @@ final class Follower {
       context.rules?.keepSecondsByPrefix.filter { $0.key.overlaps(prefix: context.prefix) } ?? [:]
     let terms =
       "\(context.source.address) \(context.prefix) \(context.listing.listsVersions) \(keeps.map { "\($0)" }.sorted())"
+      + (context.rules?.openTemporaryKeepSeconds(of: context.prefix).map { " \($0)" } ?? "")
     if let notes, notes.terms == terms { return notes.notes }
     let read = SlotDigestCache(terms: terms, saved: try directory.read(.notes) ?? [])
     notes = (terms, read)
@@ -177,15 +214,23 @@ final class Follower {
       listedCount = 0
     }
     if let error = counts.fatalFailure ?? counts.lastFailure { throw error }
-    guard tally.skippedKeyCount > 0 else { return }
-    throw CommandError(
-      .failure,
-      "FOLLOW \(context.name): \(Counted(tally.skippedKeyCount, "key")) cannot be copied; the journal names them")
   }
 
-  private func record(failure text: String?) {
-    reporter.update { $0.setFailure(text) }
-    guard exchange(&failure, with: text) != text else { return }
-    Process.writeError("kvctl: \(text ?? "\(context.name) is complete again")\n")
+  private func publishDetails() {
+    var details = FollowerDetails(host: Process.hostName)
+    (details.acceptedSite, details.isPaused) = (context.acceptedSite, failure?.cause == .sourceReplaced)
+    (details.skippedKeyCount, details.unacceptedKeyCount) = (skippedKeys.count, skippedKeys.unacceptedCount)
+    details.differenceCount = settings.differences.count
+    let differences = settings.differences.map { "\($0) (bucket \(context.listing.bucket))" }
+    details.setRemarks(skippedKeys.lines + checklist + differences)
+    reporter.update { $0.details = details }
+  }
+
+  private func record(_ error: CommandError?) {
+    let earlier = exchange(&failure, with: error)
+    reporter.update { $0.setFailure(error?.message) }
+    publishDetails()
+    guard earlier?.message != error?.message else { return }
+    Process.writeError("kvctl: \(error?.message ?? "\(context.name) is complete again")\n")
   }
 }

@@ -16,11 +16,17 @@ struct FollowerDirectory: Sendable {
     /// Exists while the removal of old versions is paused.
     case holding
     case notes
+    /// The identity of the first site that the administrator has accepted.
+    case source
+    /// The bucket settings that came from the source, and that the follower may therefore remove.
+    case copied
+    /// The keys that cannot be copied, each with the reason, and the keys that are accepted as missing.
+    case skipped, accepted
   }
 
   /// The default parent directory, which must match kvnode-follow@.service.
   static let standardParent = "/var/lib/kvnode-follow"
-  private static let bytesMax = 1 << 20
+  private static let bytesMax = 64 << 20
 
   let path: String
 
@@ -70,6 +76,37 @@ struct FollowerDirectory: Sendable {
       }
       return String(decoding: word, as: UTF8.self)
     }
+  }
+
+  func readAcceptedSite() throws(CommandError) -> SiteIdentity? {
+    guard var reader = try read(.source).map(ByteReader.init) else { return nil }
+    do throws(ByteReader.Malformed) { return try SiteIdentity(reading: &reader) } catch {
+      throw CommandError(.configuration, "\(path(of: .source)) is damaged; run kvctl follow again")
+    }
+  }
+
+  func writeAcceptedSite(_ identity: SiteIdentity?) throws(CommandError) {
+    var writer = ByteWriter()
+    identity?.write(to: &writer)
+    try write(.source, identity == nil ? nil : writer.bytes)
+  }
+
+  /// Reads the percent-encoded keys with which the lines of a file begin.
+  func readKeys(_ name: Name) throws(CommandError) -> Set<[UInt8]> {
+    let lines = try read(name)?.split(separator: HTTPByte.lineFeed) ?? []
+    return Set(
+      lines.compactMap { line in
+        let encoded = Array(line.prefix { $0 != HTTPByte.space })
+        return try? PercentCoding.decode(encoded.span)
+      })
+  }
+
+  /// Writes a line for each key: the percent-encoded key, a blank, and a text for people.
+  func writeKeys(_ name: Name, _ texts: [[UInt8]: String]) throws(CommandError) {
+    let lines = texts.sorted { $0.key.lexicographicallyPrecedes($1.key) }.map {
+      PercentCoding.encode($0.key) + " \($0.value)\n".utf8
+    }
+    try write(name, lines.isEmpty ? nil : Array(lines.joined()))
   }
 
   /// Saves the notes of one group. Notes are a cache, so nothing is synced, and a failure only causes extra listings

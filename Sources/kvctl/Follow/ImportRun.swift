@@ -19,9 +19,11 @@ struct ImportRun: Sendable {
       for line in error.message.split(separator: "\n") { Process.writeError("kvctl: \(line)\n") }
       statuses.append(error.status)
     }
+    var siteOptions = site?.options
+    siteOptions?.prefixes = Set(orders.map(\.prefix))
     for order in orders {
       do throws(CommandError) {
-        let plan = try await BucketPlan(order)
+        let plan = try await BucketPlan(order, siteOptions)
         try StandardOutput().write(plan.text)
         plans.append(plan)
       } catch { try note(error) }
@@ -47,6 +49,7 @@ struct ImportRun: Sendable {
 
   private func execute(_ plan: BucketPlan, works: Bool) async throws(CommandError) {
     if let site { return try await site.install(plan) }
+    if !works { try await ApplicationCheck(context: plan.context).run() }
     var work = BucketImport(plan)
     try Self.reportResult(works ? try await work.run(verifies: verifies) : plan.survey, plan.context)
   }
@@ -56,10 +59,12 @@ struct ImportRun: Sendable {
     guard comparison.skippedKeyCount > 0 else {
       return try StandardOutput().write("\(order.name): all is there: \(comparison.sourceText)\n")
     }
-    throw CommandError(
-      comparison.unimportableKeyCount == 0 ? .preconditionFailed : .failure,
-      "\(order.name): all is there but \(Counted(comparison.skippedKeyCount, "key")), named above; clients can write there"
-    )
+    let count = Counted(comparison.skippedKeyCount, "key")
+    let result = "\(order.name): all is there but \(count), named above; clients can write there"
+    let isAccepted = order.acceptsMissingKeys || comparison.unimportableKeyCount == 0
+    guard isAccepted else { throw CommandError(.failure, "\(result); --accept-missing accepts such keys as missing") }
+    guard comparison.locallyWrittenKeyCount == 0 else { throw CommandError(.preconditionFailed, result) }
+    try StandardOutput().write("\(result)\n")
   }
 
   /// Warns if the import may exceed a quota. This is not an error, because a copy may replace a value and so need no

@@ -4,6 +4,8 @@ import Synchronization
 
 /// The findings and changes of one pass over the keys.
 struct ImportTally: Sendable {
+  static let namedKeysMax = 10_000
+
   /// A count of values and delete markers, with their total size.
   struct Amount: Sendable {
     var valueCount = 0
@@ -41,8 +43,15 @@ struct ImportTally: Sendable {
   var deletedCount = 0
   var amendedCount = 0
   var removedCount = 0
-  /// The out-of-space error after which this pass of a follower copies nothing more.
-  var outOfSpaceError: CommandError?
+  /// The smallest value that did not fit. This pass of a follower tries no value of that size or more.
+  var outOfSpace: (error: CommandError, byteCount: Int)?
+  /// The number of deletions that an import has left to its next pass.
+  var deferredDeletionCount = 0
+  /// The number of current values in this cluster, and the first of their keys.
+  var targetValueCount = 0
+  var targetSample: [UInt8]?
+  /// The number of keys with an archived version that is still to be copied. Only a survey counts them.
+  var archivedKeyCount = 0
   /// The number of entries in the slot listings of both clusters.
   var listedCount = 0
   /// The number of keys that would be changed. Only a survey counts them.
@@ -53,17 +62,27 @@ struct ImportTally: Sendable {
   /// differ for other permanent reasons.
   var locallyWrittenKeyCount = 0
   var unimportableKeyCount = 0
+  /// The first `namedKeysMax` of the unimportable keys, with the reasons.
+  private(set) var unimportableKeys: [[UInt8]: String] = [:]
   /// The number of keys that changed at the source while they were being verified.
   var changedDuringVerificationCount = 0
 
   var skippedKeyCount: Int { locallyWrittenKeyCount + unimportableKeyCount }
-  var hasChanges: Bool { !copied.isEmpty || deletedCount + changedDuringVerificationCount > 0 }
+  var hasChanges: Bool { !copied.isEmpty || deletedCount + deferredDeletionCount + changedDuringVerificationCount > 0 }
 
-  mutating func add(listed versions: [SourceVersion]) {
-    for version in versions {
+  mutating func add(unimportable key: [UInt8], _ reason: String) {
+    unimportableKeyCount += 1
+    if unimportableKeys.count < Self.namedKeysMax { unimportableKeys[key] = reason }
+  }
+
+  mutating func add(listed histories: KeyVersions, isAddressable: Bool) {
+    if histories.current?.fingerprint.isMarker == false {
+      (targetValueCount, targetSample) = (targetValueCount + 1, targetSample ?? histories.key)
+    }
+    for version in histories.source {
       let fingerprint = version.fingerprint
       if version.isCurrent, !fingerprint.isMarker { objects.add(fingerprint) } else { oldVersions.add(fingerprint) }
-      if sample == nil, !fingerprint.isMarker { sample = version }
+      if sample == nil, !fingerprint.isMarker, isAddressable { sample = version }
     }
   }
 

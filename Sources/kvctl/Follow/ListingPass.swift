@@ -34,26 +34,41 @@ struct ListingPass: Sendable {
       [VersionListRequest(prefix: context.prefix)], context.nodes, retries: context.source.retries
     )
     .reader
-    let (hasVersions, verifies) = (context.listing.listsVersions || context.policy != nil, work.mode == .verify)
+    var plain = context.listing
+    plain.listsVersions = false
+    let witness =
+      context.listing.listsVersions
+      ? VersionListReader(nextPage: SourceListing(plain, context.source, sites.connections).next) : nil
     var furthestKey: [UInt8] = []
-    while !work.report.hasEnded, let histories = try await KeyVersions.next(of: source, and: target) {
-      let (key, isInOrder) = (histories.key, furthestKey.lexicographicallyPrecedes(histories.key))
-      if isInOrder { furthestKey = key }
-      let hasUpkeep = work.mode == .copy && sites.upkeep(histories)?.hasWork == true
-      let isDone = sites.plan(histories).isDone && !hasUpkeep
-      work.tally.update { $0.add(listed: histories.source) }
-      guard let whole = try? Key(key), !hasVersions || whole.oldVersion(.lowest) != nil || isDone else {
-        let bytesMax = hasVersions ? Key.versionedBytesMax : Key.bytesMax
-        work.skip(key, "with its bucket, its key has more than \(bytesMax) bytes", \.unimportableKeyCount)
-        continue
+    while !work.report.hasEnded,
+      let (histories, isConfirmed) = try await KeyVersions.next(of: source, and: target, witness: witness)
+    {
+      let isInOrder = furthestKey.lexicographicallyPrecedes(histories.key)
+      if isInOrder { furthestKey = histories.key }
+      if let job = job(for: histories, isInOrder: isInOrder, isConfirmed: isConfirmed, sites) {
+        await queue.add(job)
       }
-      guard verifies ? !histories.source.isEmpty : !isDone else { continue }
-      // The two listings were taken at different times. They can still be used if the key has nothing here to lose, or
-      // if nothing will be replaced.
-      let isEnough =
-        (verifies ? isDone : histories.target.isEmpty && isInOrder)
-        && histories.source.count + histories.target.count <= Self.queuedVersionsMax
-      await queue.add(Job(key: key, listed: isEnough ? histories : nil))
     }
+  }
+
+  /// Counts a key, and returns its job unless the listings show that it needs none. `isConfirmed` says whether the
+  /// source's two listings agree.
+  private func job(for histories: KeyVersions, isInOrder: Bool, isConfirmed: Bool, _ sites: ClusterSites) -> Job? {
+    let (key, plan) = (histories.key, sites.plan(histories))
+    let isAddressable = context.obstacle(inName: key) == nil
+    work.tally.update { $0.add(listed: histories, isAddressable: isAddressable) }
+    let hasUpkeep = work.mode == .copy && sites.upkeep(histories)?.hasWork == true
+    let isDone = plan.isDone && !hasUpkeep && isConfirmed
+    if work.mode == .verify {
+      guard !histories.source.isEmpty, isAddressable else { return nil }
+    } else if isDone && plan.gaps.isEmpty || !isAddressable && histories.source.isEmpty && context.policy == nil {
+      return nil
+    }
+    // The two listings were taken at different times. They can still be used if the key has nothing here to lose, or if
+    // nothing will be replaced.
+    let isEnough =
+      (isDone || work.mode != .verify && histories.target.isEmpty && isInOrder && isConfirmed)
+      && histories.source.count + histories.target.count <= Self.queuedVersionsMax
+    return Job(key: key, listed: isEnough ? histories : nil)
   }
 }

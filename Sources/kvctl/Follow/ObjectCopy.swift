@@ -27,6 +27,12 @@ struct ObjectCopy {
   private var fingerprint: Fingerprint { download.version.fingerprint }
   private var subject: String { "PUT \(key)" }
 
+  /// Throws if the version's headers show that it cannot be copied.
+  func checkIsPossible() async throws(CommandError) {
+    guard let tags = try await download.tags() else { return }
+    _ = try head(tags, partSizes: [], .none, over: .nothing)
+  }
+
   /// Implements `Sites.copy`.
   func run(over present: ExpectedKeyState) async throws(CommandError) -> ExpectedKeyState? {
     let isSmall = fingerprint.byteCount <= min(Self.inlineBodyBytesMax, sites.context.rate.sliceBytes)
@@ -51,7 +57,9 @@ struct ObjectCopy {
       answer = try await connection.receiveHead()
     }
     do throws(CommandError) {
-      guard try await sites.wasApplied(answer, "PUT", over: connection) else { return nil }
+      guard try await sites.wasApplied(answer, "PUT", byteCount: fingerprint.byteCount, over: connection) else {
+        return nil
+      }
     } catch {
       throw error.cause == .node(.wrongDigest) ? mismatch : error
     }
@@ -59,13 +67,15 @@ struct ObjectCopy {
     sites.report.addTransferredBytes(whole.count)
     sites.tally.update { tally in
       tally.copied.add(fingerprint)
-      if case .none = proof { tally.unverifiedCount += 1 }
+      if case .none = proof, fingerprint.byteCount > 0 { tally.unverifiedCount += 1 }
     }
     return ExpectedKeyState(after: answer.fields, checksum.value)
   }
 
   private func verificationMethod(partSizes: [Int]) -> VerificationMethod {
     guard let tag = fingerprint.entityTag, sites.context.verifiesTags, !download.hasOpaqueTag else { return .none }
+    // An empty value has no bytes to prove, and its ETag may be that of an encrypted form.
+    if fingerprint.byteCount == 0, tag.lowercased() != Hexadecimal.digits(MD5.digest([])) { return .none }
     if let md5 = Hexadecimal.bytes(ArraySlice(tag.utf8)), md5.count == 16 { return .md5(md5) }
     if let checksum = ValueChecksum(entityTag: tag[...]) { return .checksum(checksum) }
     return partSizes.isEmpty ? .none : .parts(PartsDigest(of: key, sizes: partSizes))
@@ -75,12 +85,12 @@ struct ObjectCopy {
     throws(CommandError)
     -> HTTPRequestHead
   {
+    try checkLosesNoProtection()
     guard !download.fields.contains("x-amz-missing-meta") else {
-      throw CommandError(
-        .failure, "\(download.version.subject): the source cannot send all its metadata (x-amz-missing-meta)")
+      throw .versionRefused(subject, "the source cannot send all its metadata (x-amz-missing-meta)")
     }
     var (fields, properties) = (S3Answer.storedFields(of: download.fields), S3Properties())
-    (properties.tag, properties.tags) = (fingerprint.entityTag, tags.tags)
+    (properties.tag, properties.tags) = (fingerprint.lacksTag ? nil : fingerprint.entityTag, tags.tags)
     properties.importMark = sites.importMark(of: key.bytes, fingerprint)
     if !partSizes.isEmpty { (properties.partCount, properties.partSizes) = (partSizes.count, partSizes) }
     var digests: [StatedDigest] = []
@@ -88,12 +98,14 @@ struct ObjectCopy {
       digests = [StatedDigest(field: "Content-Digest", algorithm: .md5, bytes: md5)]
       if Hexadecimal.digits(md5) == properties.tag { properties.tag = nil }
     }
-    let wanted = digests.map(\.algorithm)
-    let bytesMax = download.version.id == nil ? ValueFields.attributeBytesMax : VersionRecord.fieldsBytesMax
+    // A value without an ETag gets its MD5, as if a client had stored it.
+    let wanted = fingerprint.lacksTag ? [.md5] : digests.map(\.algorithm)
+    let bytesMax =
+      sites.context.writesVersions(of: key.bytes) ? VersionRecord.fieldsBytesMax : ValueFields.attributeBytesMax
     guard let others = try? ValueFields(fields).byteCount(with: wanted),
       let text = try? properties.encoded(bytesMax: bytesMax - others - "\r\n\(ValueFields.s3Name): \r\n".utf8.count)
     else {
-      throw CommandError(.failure, "\(subject): its metadata and tags do not fit into \(bytesMax) bytes of headers")
+      throw .versionRefused(subject, "its metadata and tags do not fit into \(bytesMax) bytes of headers")
     }
     fields.append(ValueFields.s3Name, text)
     StatedDigest.append(digests, to: &fields)
@@ -101,6 +113,15 @@ struct ObjectCopy {
     fields.append(contentsOf: sites.fields(of: download.version, lock: try download.lock(), over: present))
     fields.append("Content-Length", "\(fingerprint.byteCount)")
     return HTTPRequestHead(method: "PUT", target: HTTPTarget(key: key.bytes), fields: fields)
+  }
+
+  /// Throws if the source keeps the object from the public, but a rule here would serve the copy to everybody.
+  private func checkLosesNoProtection() throws(CommandError) {
+    guard download.isClosedByEncryption,
+      let prefix = sites.context.rules?.publicPrefixes.first(where: { key.bytes.starts(with: $0) })
+    else { return }
+    let remedy = "to copy it, run kvctl rule remove \(ShellWord(PrintableText.escape(prefix))) --public"
+    throw .versionRefused(subject, "SSE-KMS closes it at the source, but it would be public here; \(remedy)")
   }
 
   /// Sends the body. Returns early if the node has responded, because its response explains more than a reset.

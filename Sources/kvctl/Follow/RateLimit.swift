@@ -4,7 +4,7 @@ import Synchronization
 
 /// A limit on the bytes per second that is shared by several tasks.
 final class RateLimit: Sendable {
-  private let bytesPerSecond: Int?
+  let bytesPerSecond: Int?
   /// The number of bytes that a task may send at a time, chosen so that its connection is never idle for much more than
   /// a second.
   let sliceBytes: Int

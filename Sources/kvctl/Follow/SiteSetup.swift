@@ -13,6 +13,7 @@ struct SiteSetup: Sendable {
   let parent: String?
   /// Whether to resume the removal of old versions that was paused after a mass deletion.
   let resumesVersionRemoval: Bool
+  let options: SitePlan.Options
 
   private var parentPath: String { parent ?? FollowerDirectory.standardParent }
 
@@ -24,13 +25,22 @@ struct SiteSetup: Sendable {
   }
 
   func install(_ plan: BucketPlan) async throws(CommandError) {
-    let (target, name) = (TargetBucket(context: plan.context), FollowerDirectory.name(of: plan.context.listing))
-    try await target.beginFollowing()
-    if plan.createsBucket { try await target.create() }
-    try await target.set(plan.changes.made, like: plan.settings)
-    if parent == nil { try Service.stopFollower(name).run() }
+    let name = FollowerDirectory.name(of: plan.context.listing)
     let directory = FollowerDirectory(path: "\(Process.resolvedPath(parentPath) ?? parentPath)/\(name)")
-    try await write(plan, to: directory)
+    let isNew = plan.context.rules?.followed[plan.context.prefix]?.since == nil
+    var wasStopped = false
+    do throws(CommandError) {
+      try await BucketPreparation(plan: plan).run { () async throws(CommandError) in
+        if parent == nil { try Service.stopFollower(name).run() }
+        wasStopped = parent == nil
+        try await write(plan, isNew: isNew, to: directory)
+      }
+    } catch {
+      // Leave no access key behind, and no earlier follower stopped.
+      if isNew { for file in [FollowerDirectory.Name.order, .key] { try? directory.write(file, nil) } }
+      if !isNew, wasStopped { try? Service.startFollower(name).run() }
+      throw error
+    }
     if parent == nil { try Service.startFollower(name).run() }
     let next =
       parent == nil
@@ -39,7 +49,7 @@ struct SiteSetup: Sendable {
     try StandardOutput().write("\(plan.context.name): \(next)\n")
   }
 
-  private func write(_ plan: BucketPlan, to directory: FollowerDirectory) async throws(CommandError) {
+  private func write(_ plan: BucketPlan, isNew: Bool, to directory: FollowerDirectory) async throws(CommandError) {
     try CommandError.wrappingFileError(directory.path) { () throws(SystemError) in
       _ = try Directory(path: directory.path, making: true)
     }
@@ -50,9 +60,29 @@ struct SiteSetup: Sendable {
       if files[name] != nil { words.append("\(option)=\(directory.path(of: name))") }
     }
     try directory.writeWords(.confirmed, DeletionGuard.confirmationRecord(of: plan.survey))
+    try recordCopiedSettings(plan, isNew: isNew, in: directory)
+    try recordAcceptedKeys(plan, isNew: isNew, in: directory)
+    try directory.writeAcceptedSite(plan.site?.identity)
     if resumesVersionRemoval { try await resumeVersionRemoval(plan.context, directory) }
     try directory.writeWords(.order, words + ["--", String(decoding: plan.context.prefix, as: UTF8.self)])
     _ = consume lock
+  }
+
+  /// Records which settings came from the source. If the follower's earlier files are gone, it works that out itself.
+  private func recordCopiedSettings(_ plan: BucketPlan, isNew: Bool, in directory: FollowerDirectory)
+    throws(CommandError)
+  {
+    guard let earlier = isNew ? [] : try directory.readWords(.copied) else { return }
+    try directory.writeWords(.copied, earlier + plan.settings.lines(of: plan.changes.made))
+  }
+
+  /// With `--accept-missing`, records the keys that the plan or the earlier follower has named.
+  private func recordAcceptedKeys(_ plan: BucketPlan, isNew: Bool, in directory: FollowerDirectory) throws(CommandError)
+  {
+    if isNew { for name in [FollowerDirectory.Name.skipped, .accepted] { try directory.write(name, nil) } }
+    guard plan.context.acceptsMissingKeys else { return }
+    let keys = try directory.readKeys(.skipped).union(plan.survey.unimportableKeys.keys)
+    try directory.writeKeys(.accepted, Dictionary(uniqueKeysWithValues: keys.map { ($0, "is accepted as missing") }))
   }
 
   private func resumeVersionRemoval(_ order: ImportContext, _ directory: FollowerDirectory) async throws(CommandError) {

@@ -10,15 +10,17 @@ struct SlotPass: Sendable {
   let save: @Sendable (Int) -> Void
 
   /// Visits the groups that need attention. `source` is the source's response with the digests of all groups.
-  func run(source: SlotsResponse, _ connections: ConnectionCache) async throws(CommandError) {
+  /// Returns the number of visited groups.
+  func run(source: SlotsResponse, _ connections: ConnectionCache) async throws(CommandError) -> Int {
     let target = try await work.sites(over: connections).targetSlots(SlotsRequest(prefix: work.context.prefix))
     let groups = notes.groupsToCompare(source: source, target: target, atMilliseconds: Moment.now.milliseconds)
-    guard !groups.isEmpty else { return }
+    guard !groups.isEmpty else { return 0 }
     await work.workerPool.run("") { queue in
       for group in groups { await queue.add(group) }
     } work: { group, connections in
       if !work.report.hasEnded { await visit(group, work.sites(over: connections)) }
     }
+    return groups.count
   }
 
   private func visit(_ group: Int, _ sites: ClusterSites) async {

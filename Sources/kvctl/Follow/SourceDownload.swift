@@ -26,6 +26,8 @@ final class SourceDownload {
   private let connections: ConnectionCache
   private var transfer: (connection: NodeConnection, body: BodyReader)?
   private let wanted: Wanted
+  /// Whether the source decompresses the object unless the request accepts its stored encoding.
+  private var needsGzip = false
 
   /// Starts the download. Returns nil if the source no longer has the version.
   init?(_ version: SourceVersion, _ source: SourceStore, _ connections: ConnectionCache, _ wanted: Wanted = .listed)
@@ -45,45 +47,52 @@ final class SourceDownload {
 
   /// Returns the next piece. The download must not be complete yet.
   func next() async throws(CommandError) -> [UInt8] {
-    try await source.retrying { () async throws(CommandError) in
+    // Without an ETag, nothing shows that a range belongs to the same bytes. The caller then starts the copy again.
+    guard SourcePage.entityTag(in: fields["ETag"]) != nil, !version.fingerprint.lacksTag else {
+      return try await receivePiece()
+    }
+    return try await source.retrying { () async throws(CommandError) in
       if transfer == nil, try await open() == nil {
         throw CommandError(.failure, "\(version.subject): it has changed at \(source.address) while it was read")
       }
-      guard case (let connection, var body)? = transfer.take(),
-        let piece = try await connection.receive(&body, bytesMax: Self.pieceBytes), piece.count <= byteCount - offset
-      else { throw source.invalidResponseError("it does not have the length that was listed", version.subject) }
-      (transfer, offset) = ((connection, body), offset + piece.count)
-      if isComplete { end() }
-      return piece
+      return try await receivePiece()
     }
+  }
+
+  private func receivePiece() async throws(CommandError) -> [UInt8] {
+    guard case (let connection, var body)? = transfer.take(),
+      let piece = try await connection.receive(&body, bytesMax: Self.pieceBytes), piece.count <= byteCount - offset
+    else { throw source.invalidResponseError("it does not have the length that was listed", version.subject) }
+    (transfer, offset) = ((connection, body), offset + piece.count)
+    if isComplete { end() }
+    return piece
   }
 
   private func end() {
     if let (connection, body) = transfer.take(), body.isComplete { connections.returnForReuse(connection) }
   }
 
+  /// Sends the request. It has no `If-Match`, which some stores compare with the wrong version; the response is checked
+  /// instead.
   private func open() async throws(CommandError) -> HTTPFields? {
-    let (method, takesAny) = (wanted == .headers ? "HEAD" : "GET", wanted == .latest && fields.isEmpty)
-    var asked: HTTPFields = takesAny ? [:] : ["If-Match": "\"\(version.fingerprint.entityTag ?? "")\""]
-    if offset > 0 { asked.append("Range", "bytes=\(offset)-") }
+    let method = wanted == .headers ? "HEAD" : "GET"
+    let asked: HTTPFields = offset > 0 ? ["Range": "bytes=\(offset)-"] : [:]
     let (connection, answer) = try await source.begin(
-      method, version.target(), asked, connections, subject: version.subject)
+      method, version.target(), asked, acceptsGzip: needsGzip, connections, subject: version.subject)
     guard answer.status == (offset > 0 ? 206 : 200) else {
       if answer.status == 200 {
         throw source.invalidResponseError("it broke off, and the store sends no ranges", version.subject)
       }
       let reply = try await source.finish(answer, to: method, over: connection, connections)
-      guard answer.status == 404 || answer.status == 412 else { throw source.failure(reply, version.subject) }
-      return nil
+      // A value that was replaced by a shorter one no longer has the range.
+      if answer.status == 404 || answer.status == 416 { return nil }
+      throw source.refusal(in: reply, version.subject) ?? source.failure(reply, version.subject)
     }
-    if takesAny, let latest = version.replaced(by: answer.fields) { version = latest }
-    // Not all stores honour If-Match.
-    guard SourcePage.entityTag(in: answer.fields["ETag"]) == version.fingerprint.entityTag else { return nil }
+    if wanted == .latest, fields.isEmpty, let latest = version.replaced(by: answer.fields) { version = latest }
+    guard version.isDescribed(by: answer.fields, needsTag: offset > 0) else { return nil }
     let start = offset == 0 ? 0 : answer.fields["Content-Range"].flatMap(ContentRange.parse)?.range.lowerBound
     guard start == offset, answer.fields["Content-Length"].flatMap({ Int(decimalDigits: $0) }) == byteCount - offset
-    else {
-      throw source.invalidResponseError("it does not have the length that was listed", version.subject)
-    }
+    else { return try await openAfterWrongLength() }
     if wanted == .headers {
       _ = try await source.finish(answer, to: method, over: connection, connections)
     } else {
@@ -91,6 +100,19 @@ final class SourceDownload {
     }
     return answer.fields
   }
+
+  /// Asks once more, for the stored bytes of an object that the source may have decompressed on the way.
+  private func openAfterWrongLength() async throws(CommandError) -> HTTPFields? {
+    let reason = "it does not have the length that was listed"
+    guard offset == 0 else { throw source.invalidResponseError(reason, version.subject) }
+    guard exchange(&needsGzip, with: true) else { return try await open() }
+    // Without an ETag and an id, the value may have been replaced within the same second.
+    if version.fingerprint.lacksTag, version.id == nil { return nil }
+    throw .versionRefused(version.subject, "the answer of \(source.address) cannot be used: \(reason)")
+  }
+
+  /// Whether the source serves the object only to clients that may use its encryption key, whatever its policy says.
+  var isClosedByEncryption: Bool { fields["x-amz-server-side-encryption"]?.hasPrefix("aws:kms") == true }
 
   /// Whether the source has encrypted the object in a way that may make its ETag unrelated to its bytes.
   var hasOpaqueTag: Bool {
@@ -101,7 +123,7 @@ final class SourceDownload {
   func lock() throws(CommandError) -> VersionLock {
     // A time before 1970 is passed so that an expired retention is copied too.
     do throws(S3Error) { return try VersionLock(s3: fields, now: HTTPDate(secondsSince1970: -1)) } catch {
-      throw source.invalidResponseError(PrintableText.sanitize(error.message.utf8), version.subject)
+      throw .versionRefused(version.subject, "its lock cannot be copied: \(PrintableText.sanitize(error.message.utf8))")
     }
   }
 
@@ -115,7 +137,9 @@ final class SourceDownload {
     case 403 where source.skipsDenied: return try? S3Tags()
     case 200:
       guard let tags = reply.document.flatMap({ try? S3Tags($0) }) else {
-        throw source.invalidResponseError("its tags are not as S3 allows them", version.subject)
+        throw reply.document?.name == "Tagging"
+          ? .versionRefused(version.subject, "its tags are not as S3 allows them")
+          : source.invalidResponseError("it is not a list of tags", version.subject)
       }
       return tags
     default: throw source.failure(reply, version.subject)
@@ -142,11 +166,31 @@ final class SourceDownload {
   }
 }
 
+extension CommandError {
+  /// Returns the error for a version that can never be copied as it is.
+  static func versionRefused(_ subject: String, _ reason: String) -> CommandError {
+    CommandError(.failure, subject: subject, reason, cause: .versionRefused)
+  }
+}
+
 extension SourceVersion {
+  /// Returns whether a response is about this version. The ETag decides, unless the listing or the response has none, or
+  /// the value is empty: some stores give an empty object in an encrypted bucket two ETags. The time then decides.
+  fileprivate func isDescribed(by fields: HTTPFields, needsTag: Bool) -> Bool {
+    // A store that decompresses an object marks its ETag as weak.
+    let tag = SourcePage.entityTag(in: fields["ETag"].map { String($0.trimmingPrefix("W/")) })
+    if tag != nil, tag == fingerprint.entityTag { return true }
+    let isEmpty = fingerprint.byteCount == 0 && fields["Content-Length"] == "0"
+    guard !needsTag, tag == nil || fingerprint.lacksTag || isEmpty else { return false }
+    let time = fields["Last-Modified"].flatMap { HTTPDate.parse($0, now: .now) }
+    return id != nil && !sourceMetadata.isNull
+      || time?.millisecondsSince1970 == fingerprint.storedAtMilliseconds / 1000 * 1000
+  }
+
   /// Returns the value described by a response's fields if it has replaced this version, or nil if the response is
   /// about this version.
   fileprivate func replaced(by fields: HTTPFields) -> SourceVersion? {
-    guard let tag = SourcePage.entityTag(in: fields["ETag"]), tag != fingerprint.entityTag,
+    guard !isDescribed(by: fields, needsTag: false), let tag = SourcePage.entityTag(in: fields["ETag"]),
       let time = fields["Last-Modified"].flatMap({ HTTPDate.parse($0, now: .now) })?.millisecondsSince1970,
       let byteCount = fields["Content-Length"].flatMap({ Int(decimalDigits: $0) })
     else { return nil }

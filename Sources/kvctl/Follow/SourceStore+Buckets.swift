@@ -27,7 +27,7 @@ extension SourceStore {
   /// may not read the setting and `skipsDenied` is set, the setting is recorded in `losses` and the result is nil.
   func setting(
     _ target: HTTPTarget, _ words: String, of subject: String, losses: inout BucketSettings,
-    _ connections: ConnectionCache
+    kind: BucketSettings.Kind? = nil, _ connections: ConnectionCache
   ) async throws(CommandError) -> Reply? {
     let reply = try await sendRequest("GET", target, connections, subject: subject)
     switch (reply.head.status, reply.code) {
@@ -35,44 +35,53 @@ extension SourceStore {
     case (_, "NoSuchBucket"): throw failure(reply, subject)
     // A 404 with a body but no S3 code comes from a proxy and proves nothing. Garage's own 404s have no body.
     case (404, nil) where reply.text.isEmpty: return nil
-    case (204, _), (404, _?), (405, _?), (501, _?), (400, "NotImplemented"), (400, "NoSuchObjectLockConfiguration"):
-      return nil
+    case (204, _), (404, _?), (400, "NoSuchObjectLockConfiguration"): return nil
+    case (405, _?), (501, _?), (400, "NotImplemented"): break
     case (403, "AccessDenied") where skipsDenied:
       losses.recordNotCopied("\(words), which the access key may not read")
-      return nil
     case (403, "AccessDenied") where credentials != nil:
       let remedy = "give it that permission, or do without by --skip-denied"
       throw CommandError(.failure, "\(subject): \(address) does not let the access key read \(words); \(remedy)")
     default: throw failure(reply, subject)
     }
+    if let kind { losses.unknownKinds.insert(kind) }
+    return nil
   }
 
-  func settings(of bucket: String, kinds: [BucketSettings.Kind], _ connections: ConnectionCache)
-    async throws(CommandError) -> BucketSettings
-  {
+  /// Fetches the settings of the given kinds. If `toleratesFailures` is set, a kind that versions do not depend on is
+  /// recorded as unknown when it cannot be read.
+  func settings(
+    of bucket: String, kinds: [BucketSettings.Kind], toleratesFailures: Bool = false, _ connections: ConnectionCache
+  ) async throws(CommandError) -> BucketSettings {
     var settings = BucketSettings(of: bucket)
-    let (path, subject) = (Array(bucket.utf8), "BUCKET \(bucket)")
     for kind in kinds {
-      let target = HTTPTarget(s3: path, [kind.rawValue: []])
-      guard
-        let reply = try await setting(target, "its \(kind.displayName)", of: subject, losses: &settings, connections)
-      else {
-        continue
-      }
-      do throws(UnreadableResponse) { try settings.add(kind, reply.text, reply.document) } catch {
-        throw invalidResponseError("its \(kind.displayName): \(error)", subject)
+      do throws(CommandError) { try await read(kind, of: bucket, into: &settings, connections) } catch {
+        guard toleratesFailures, !kind.isAboutVersions else { throw error }
+        settings.unknownKinds.insert(kind)
       }
     }
     return settings
+  }
+
+  private func read(
+    _ kind: BucketSettings.Kind, of bucket: String, into settings: inout BucketSettings, _ connections: ConnectionCache
+  ) async throws(CommandError) {
+    let (path, subject) = (Array(bucket.utf8), "BUCKET \(bucket)")
+    let (target, words) = (HTTPTarget(s3: path, [kind.rawValue: []]), "its \(kind.displayName)")
+    guard let reply = try await setting(target, words, of: subject, losses: &settings, kind: kind, connections) else {
+      return
+    }
+    do throws(UnreadableResponse) { try settings.add(kind, reply.text, reply.document) } catch {
+      throw invalidResponseError("\(words): \(error)", subject)
+    }
+    guard kind == .policy, settings.settings[.policy] != nil else { return }
+    try await dropPolicyIfPublicAccessBlocked(at: path, &settings, subject, connections)
   }
 
   /// Fetches all settings of a bucket, and records those that cannot be copied.
   func settings(of bucket: String, _ connections: ConnectionCache) async throws(CommandError) -> BucketSettings {
     var settings = try await settings(of: bucket, kinds: BucketSettings.Kind.allCases, connections)
     let (path, subject) = (Array(bucket.utf8), "BUCKET \(bucket)")
-    if settings.settings[.policy] != nil {
-      try await dropPolicyIfPublicAccessBlocked(at: path, &settings, subject, connections)
-    }
     // These settings are never copied, so an error only omits a line from the plan.
     for name in ["encryption", "replication", "notification", "website", "acl"] {
       let reply = try? await sendRequest("GET", HTTPTarget(s3: path, [name: []]), connections, subject: subject)
@@ -93,6 +102,7 @@ extension SourceStore {
     guard block?.document?["RestrictPublicBuckets"]?.trimmedText == "true" || settings.losses.count > lossCount else {
       return
     }
+    if block == nil { settings.unknownKinds.insert(.policy) }
     settings.dropPolicy(because: "which its PublicAccessBlock may keep from taking effect")
   }
 

@@ -74,7 +74,8 @@ struct SourceStore: Sendable {
 
   /// Sends a request without retries, and reads the response head.
   func begin(
-    _ method: String, _ target: HTTPTarget, _ fields: HTTPFields, _ connections: ConnectionCache, subject: String
+    _ method: String, _ target: HTTPTarget, _ fields: HTTPFields, acceptsGzip: Bool = false,
+    _ connections: ConnectionCache, subject: String
   )
     async throws(CommandError) -> (NodeConnection, HTTPResponseHead)
   {
@@ -82,7 +83,7 @@ struct SourceStore: Sendable {
     head.fields.append(contentsOf: fields)
     credentials?.sign(&head, at: .now, Self.hashes)
     // Proxies change this field, so it is added after signing.
-    head.fields.append("Accept-Encoding", "identity")
+    head.fields.append("Accept-Encoding", acceptsGzip ? "gzip" : "identity")
     return try await connections.sendRequest([endpoint], subject: subject, head)
   }
 
@@ -102,6 +103,10 @@ struct SourceStore: Sendable {
 
   /// Returns the error that is reported for an unexpected response.
   func failure(_ reply: Reply, _ subject: String) -> CommandError {
+    CommandError(.failure, "\(subject): \(description(of: reply))")
+  }
+
+  private func description(of reply: Reply) -> String {
     let words = [reply.code, reply.document?["Message"]?.trimmedText, reply.document?["Endpoint"]?.trimmedText]
       .compactMap(\.self)
       .joined(separator: ": ")
@@ -111,7 +116,19 @@ struct SourceStore: Sendable {
       credentials == nil && reply.head.status == 403
       ? "; name an access key with --key-file"
       : reply.code == nil && !reply.text.isEmpty ? "; is that its port for S3?" : ""
-    return CommandError(.failure, "\(subject): \(address) answers \(reply.head.status) \(reason)\(advice)")
+    return "\(address) answers \(reply.head.status) \(reason)\(advice)"
+  }
+
+  /// Returns the error for a response that refuses a version permanently: it is archived, it needs the customer's
+  /// encryption key, or S3 cannot name it. Returns nil for any other response, so that no version is skipped because of
+  /// a fault that can be mended.
+  func refusal(in reply: Reply, _ subject: String) -> CommandError? {
+    switch (reply.head.status, reply.code) {
+    case (403, "InvalidObjectState"), (400, "InvalidRequest"), (400, "InvalidArgument"), (400, "InvalidURI"): break
+    case (403, "AccessDenied") where skipsDenied: break
+    default: return nil
+    }
+    return .versionRefused(subject, description(of: reply))
   }
 
   func invalidResponseError(_ reason: String, _ subject: String) -> CommandError {

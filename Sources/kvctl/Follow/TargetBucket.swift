@@ -62,23 +62,66 @@ struct TargetBucket: Sendable {
     }
   }
 
+  /// Returns this cluster's identity; nil if its hosts run an earlier release.
+  func identity() async -> SiteIdentity? {
+    let (client, target) = (BucketClient(nodes: context.nodes), context.listing.target(of: SiteRequest.identity))
+    let text = try? await client.sendRequest("GET", target, subject: "SITE \(context.name)")
+    return text.flatMap(SiteDescription.init(parsing:))?.identity
+  }
+
   func create() async throws(CommandError) { _ = try await sendRequest("PUT", [:]) }
 
+  func remove() async throws(CommandError) { _ = try await sendRequest("DELETE", [:]) }
+
   func set(_ kinds: [BucketSettings.Kind], like source: BucketSettings) async throws(CommandError) {
-    for kind in kinds { _ = try await sendRequest("PUT", [kind.rawValue: []], source.settings[kind]?.document ?? []) }
-  }
-
-  /// Sets the rule that lets only the follower or the import write below the prefix.
-  func beginFollowing() async throws(CommandError) {
-    let rule = Following(source: context.source.address.description)
-    let effects: [PrefixRule.Effect]? = context.policy.map {
-      [.keep(seconds: $0.keepSeconds), .following(rule.asSecondSite)]
+    for kind in kinds {
+      guard let setting = source.settings[kind] else { continue }
+      for rule in setting.prerequisites { try await change(.setRules(prefix: rule.prefix, [rule.effect])) }
+      try await apply(.put(kind, document: setting.document))
     }
-    try await change(.setRules(prefix: context.prefix, effects ?? [.following(rule)]))
   }
 
-  func endFollowing() async throws(CommandError) {
-    do throws(CommandError) { try await change(.removeRules(prefix: context.prefix, [.following])) } catch {
+  func apply(_ change: SettingsUpkeep.Change) async throws(CommandError) {
+    switch change {
+    case .put(let kind, let document): _ = try await sendRequest("PUT", [kind.rawValue: []], document)
+    case .delete(let kind): _ = try await sendRequest("DELETE", [kind.rawValue: []])
+    case .close(let prefix): try await removeRules([.publicAccess], of: prefix)
+    }
+  }
+
+  /// Sets the rule that lets only the follower or the import write below the prefix, and a second site's keep rule.
+  func beginFollowing(keepsTemporarily: Bool) async throws(CommandError) {
+    let rule = Following(source: context.source.address.description)
+    guard let seconds = context.policy?.keepSeconds else { return try await setRules([.following(rule)]) }
+    let following = PrefixRule.Effect.following(rule.asSecondSite)
+    if keepsTemporarily { return try await keepTemporarily(seconds: seconds, with: [following]) }
+    try await setRules([.keep(seconds: seconds), following])
+  }
+
+  /// Sets a temporary keep rule. If a host runs a release without such rules, sets an ordinary one, and says so.
+  func keepTemporarily(seconds: Int, with others: [PrefixRule.Effect] = []) async throws(CommandError) {
+    let effects = [.temporaryKeep(TemporaryKeep(seconds: seconds))] + others
+    do throws(CommandError) {
+      try await SettingsClient(context.nodes).change(.setRules(prefix: context.prefix, effects))
+    } catch {
+      let hosts = await ClusterStatusClient(nodes: context.nodes).report().entries.compactMap(\.status)
+      guard hosts.contains(where: { !$0.level.has(.temporaryKeep) }) else { return try await setRules(effects) }
+      try await setRules([.keep(seconds: seconds)] + others)
+      Process.writeError(
+        "kvctl: warning: some hosts run an earlier release, so the keep rule stays until you run kvctl rule remove "
+          + "\(ShellWord(context.name)) --keep\n")
+    }
+  }
+
+  func endFollowing() async throws(CommandError) { try await removeRules([.following], of: context.prefix) }
+
+  func setRules(_ effects: [PrefixRule.Effect]) async throws(CommandError) {
+    try await change(.setRules(prefix: context.prefix, effects))
+  }
+
+  /// Removes rules, if they exist.
+  func removeRules(_ kinds: Set<PrefixRule.Kind>, of prefix: [UInt8]) async throws(CommandError) {
+    do throws(CommandError) { try await change(.removeRules(prefix: prefix, kinds)) } catch {
       guard error.status == .noSuchKey else { throw error }
     }
   }

@@ -38,6 +38,8 @@ struct ClusterReport: Equatable, Sendable {
 
   /// One entry for each node, in the order of the peer list.
   let entries: [Entry]
+  /// What the followers say about differences from the first site, as far as the access key may list their rules.
+  var followerRemarks: [String] = []
   /// The fingerprint of the peer list in kvctl's configuration, if there is one.
   let fingerprint: String?
   /// The layout, as one of the hosts reported it.

@@ -65,9 +65,10 @@ enum StatusText {
         $0.completeUpToMilliseconds ?? 0 < $1.completeUpToMilliseconds ?? 0
       })
     else { return [] }
-    return [
-      "second site of \(latest.followedPrefixesText ?? ""): \(FollowerReport.text(ofComplete: latest.completeUpToMilliseconds))"
-    ]
+    let progress = FollowerReport.text(
+      ofComplete: latest.completeUpToMilliseconds, skippedKeyCount: latest.skippedKeyCount)
+    return ["second site of \(latest.followedPrefixesText ?? ""): \(progress)"]
+      + [latest.followerHostsText].compactMap { $0.map { "follower on \($0)" } } + report.followerRemarks
   }
 
   private static func row(_ entry: ClusterReport.Entry) -> [String] {

@@ -83,6 +83,9 @@ struct SettingsResponse {
   private(set) var rows: [[String: String]] = []
   private(set) var unreached: [String] = []
   private(set) var isExpiryPaused = false
+  /// The members that only the response to a `SiteRequest` has.
+  private(set) var siteFields: [String: String] = [:]
+  private(set) var siteLists: [String: [String]] = [:]
 
   init(parsing bytes: [UInt8], date: HTTPDate? = nil) throws(JSONError) {
     self.date = date
@@ -94,6 +97,8 @@ struct SettingsResponse {
       case "unreached": unreached = try reader.readElements(Self.printableValue)
       case "expiry": isExpiryPaused = try reader.readString() == "paused"
       case "time": self.date = try reader.readString("a time") { HTTPDate(timestamp: $0) }
+      case "cluster", "now", "restored": siteFields[name] = try Self.printableValue(&reader)
+      case "access_keys", "top_level": siteLists[name] = try reader.readElements(Self.printableValue)
       default: try reader.skipValue()
       }
     }

@@ -11,20 +11,33 @@ struct PrefixRules: Equatable, Sendable {
     let since: Moment?
     let completeUpTo: Moment?
     let isHolding: Bool
+    let skippedKeyCount: Int
+    /// The first site whose history the follower has copied, if it has reported one.
+    let acceptedSite: SiteIdentity?
+    /// The follower's lines about what differs from the first site.
+    let remarks: [String]
 
     init(_ row: [String: String]) {
       let moment = { (name: String) in row[name].flatMap { Moment(Array($0.utf8)) } }
       (source, since, completeUpTo, isHolding) = (
         row["source"] ?? "", moment("since"), moment("complete_up_to"), row["holding"] != nil
       )
+      skippedKeyCount = row["skipped"].flatMap { Int(decimalDigits: $0) } ?? 0
+      acceptedSite = SiteIdentity(cluster: row["source_cluster"], seenAt: row["source_accepted"], restoredAt: nil)
+      remarks = (0...).lazy.map { row["remark.\($0)"] }.prefix { $0 != nil }.compactMap(\.self)
     }
 
     /// A description of how far the copy is complete, or nil for an import.
-    var progress: String? { since.map { _ in FollowerReport.text(ofComplete: completeUpTo?.milliseconds) } }
+    var progress: String? {
+      since.map { _ in FollowerReport.text(ofComplete: completeUpTo?.milliseconds, skippedKeyCount: skippedKeyCount) }
+    }
   }
 
   /// The time span of each prefix's keep rule.
   var keepSecondsByPrefix: [[UInt8]: Int] = [:]
+  var temporaryKeeps: [[UInt8]: TemporaryKeep] = [:]
+  /// The prefixes below which a rule lets every client read some keys.
+  var publicPrefixes: Set<[UInt8]> = []
   /// Whether S3 versioning is enabled, for the prefix of each bucket that has ever had versioning.
   var versioning: [[UInt8]: Bool] = [:]
   /// The number of seconds after which an S3 lifecycle rule may remove old versions, for each prefix that has such a
@@ -38,7 +51,18 @@ struct PrefixRules: Equatable, Sendable {
   var now: Moment
 
   /// Returns how long the keep rules retain a key's replaced values, or nil if no keep rule applies.
-  func keepSeconds(of key: [UInt8]) -> Int? { keepSecondsByPrefix.filter { key.starts(with: $0.key) }.values.max() }
+  /// A closed temporary rule counts only if it holds what was replaced at `time`.
+  func keepSeconds(of key: [UInt8], replacedAt time: Moment? = nil) -> Int? {
+    let temporary = temporaryKeeps.filter {
+      key.starts(with: $0.key) && $0.value.holdsVersion(replacedAtMilliseconds: time?.milliseconds ?? .max)
+    }
+    return (keepSecondsByPrefix.filter { key.starts(with: $0.key) }.values + temporary.values.map(\.seconds)).max()
+  }
+
+  /// Returns the time span of the prefix's temporary keep rule, if that rule is still open.
+  func openTemporaryKeepSeconds(of prefix: [UInt8]) -> Int? {
+    temporaryKeeps[prefix].flatMap { $0.closedAtMilliseconds == nil ? $0.seconds : nil }
+  }
 
   /// Returns whether a write of the key keeps the replaced version. For a prefix, returns whether that holds for all
   /// keys below it.
@@ -51,11 +75,19 @@ struct PrefixRules: Equatable, Sendable {
     return lifecycleSeconds.filter { key.starts(with: $0.key) }.values.min().map { max($0, keepSeconds(of: key) ?? 0) }
   }
 
+  /// The remarks of all followers. Those about the whole first site appear once.
+  var followerRemarks: [String] {
+    var seen: Set<String> = []
+    return followed.sorted { $0.key.lexicographicallyPrecedes($1.key) }.flatMap(\.value.remarks).filter {
+      seen.insert($0).inserted
+    }
+  }
+
   private func isVersioned(_ key: [UInt8]) -> Bool { versioning.contains { $0.value && key.starts(with: $0.key) } }
 
   /// Splits a listing request into the parts that can have old versions, in order and without overlap.
   func versionedSubrequests(of request: VersionListRequest) -> [VersionListRequest] {
-    let prefixes = Array(keepSecondsByPrefix.keys) + versioning.keys
+    let prefixes = Array(keepSecondsByPrefix.keys) + versioning.keys + temporaryKeeps.keys
     if prefixes.contains(where: { request.prefix.starts(with: $0) }) { return [request] }
     guard !request.listsExactKeyOnly else { return [] }
     var outermost: [[UInt8]] = []
@@ -68,7 +100,8 @@ struct PrefixRules: Equatable, Sendable {
   /// Returns whether these rules allow an old version to be removed now. S3 versioning may still keep the version.
   func allowsRemoval(_ version: KeyVersion) -> Bool {
     guard !version.hasLegalHold, version.lockedUntil ?? now <= now else { return false }
-    return version.replacedAt ?? now <= now.earlier(bySeconds: keepSeconds(of: version.key.bytes) ?? 0)
+    let replacedAt = version.replacedAt ?? now
+    return replacedAt <= now.earlier(bySeconds: keepSeconds(of: version.key.bytes, replacedAt: replacedAt) ?? 0)
   }
 }
 
@@ -76,7 +109,11 @@ extension PrefixRules {
   static func read(_ nodes: Nodes, by request: SettingsRequest = .listRules) async throws(CommandError) -> PrefixRules {
     let askedAt = Moment.now
     let answer = try await SettingsClient(nodes).sendRequest(request)
-    var rules = PrefixRules(now: Moment(date: answer.date, askedAt: askedAt, answeredAt: .now))
+    return parse(answer, now: Moment(date: answer.date, askedAt: askedAt, answeredAt: .now))
+  }
+
+  static func parse(_ answer: SettingsResponse, now: Moment) -> PrefixRules {
+    var rules = PrefixRules(now: now)
     rules.isExpiryPaused = answer.isExpiryPaused
     for row in answer.rows {
       let encoded = Array((row["prefix"] ?? "").utf8)
@@ -84,6 +121,10 @@ extension PrefixRules {
       let seconds = { (name: String) in row[name].flatMap { Int($0) }.map { min(max($0, 0), Expiry.secondsMax) } }
       switch row["kind"].flatMap(PrefixRule.Kind.init) {
       case .keep?: rules.keepSecondsByPrefix[prefix] = seconds("seconds")
+      case .temporaryKeep?:
+        let closedAt = row["closed"].flatMap { Moment(Array($0.utf8)) }?.milliseconds
+        rules.temporaryKeeps[prefix] = TemporaryKeep(seconds: seconds("seconds") ?? 0, closedAtMilliseconds: closedAt)
+      case .publicAccess? where row["permissions"]?.contains("read") == true: rules.publicPrefixes.insert(prefix)
       case .expiry?:
         rules.lifecycleSeconds[prefix] = [rules.lifecycleSeconds[prefix], seconds("old_version_seconds")].compactMap(
           \.self
