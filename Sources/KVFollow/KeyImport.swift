@@ -19,13 +19,13 @@ package struct KeyImport<Stores: Sites> {
     return KeyVersions(key: key, source: try await witnessedSourceHistory(), target: target)
   }
 
-  /// Returns the source's versions, corrected by its plain listing.
+  /// Returns the source's versions, corrected by the value that it serves.
   private func witnessedSourceHistory() async throws(Stores.Failure) -> [SourceVersion] {
     let listed = try await sites.sourceHistory(of: key)
     guard sites.listsVersions else { return listed }
     let current = try await sites.sourceCurrent(of: key)
     if listed.agrees(withCurrent: current) { return listed }
-    // The listings also disagree if the key was written between them.
+    // The two also disagree if the key was written between them.
     let again = try await sites.sourceHistory(of: key)
     return again == listed ? listed.corrected(byCurrent: current) : again
   }

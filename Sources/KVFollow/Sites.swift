@@ -24,7 +24,7 @@ package protocol Sites {
   func sourceHistory(of key: [UInt8]) async throws(Failure) -> [SourceVersion]
   /// Whether `sourceHistory` comes from a listing of versions.
   var listsVersions: Bool { get }
-  /// Returns the key's entry in the source's plain listing, which is the second witness for a listing of versions.
+  /// Returns the key's current value as an application sees it, which is the second witness for a listing of versions.
   func sourceCurrent(of key: [UInt8]) async throws(Failure) -> SourceVersion?
   /// Throws if the source was restored, or replaced by another cluster, since the administrator accepted it.
   func confirmSourceIdentity() async throws(Failure)
@@ -71,8 +71,11 @@ extension Sites {
   {
     var terms = VersioningOptions()
     (terms.sourceMetadata, terms.lock) = (version.sourceMetadata, lock)
-    terms.writer =
-      policy(for: version.key) == nil ? writer : version.isMisdated ? .followerWithUnreliableTime : .follower
+    // Below a keep rule, a marker's stated time is not the time at which it replaces the value. `kvctl undelete` allows
+    // for that only if the writer is a follower.
+    let isOwnDeletion = version.id == nil && version.fingerprint.isMarker
+    let isImported = policy(for: version.key) == nil && !isOwnDeletion
+    terms.writer = isImported ? writer : version.isMisdated ? .followerWithUnreliableTime : .follower
     var fields: HTTPFields = [SourceMetadata.field: terms.originalText ?? ""]
     switch present {
     case .nothing: fields.append("If-None-Match", "*")

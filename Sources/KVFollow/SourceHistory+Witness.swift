@@ -1,10 +1,10 @@
-/// Checks a key's versions, newest first, against the key's entry in the plain listing of the same store. Some stores
+/// Checks a key's versions, newest first, against its current value, as the plain listing or a HEAD shows it. Some stores
 /// omit keys or versions from their listings of versions, or mark two versions as the latest.
 extension [SourceVersion] {
   /// Whether the first version is not current, or a later one is.
   var isInconsistent: Bool { first?.isCurrent == false || dropFirst().contains(where: \.isCurrent) }
 
-  /// Returns whether the history needs no correction. A plain listing that lacks the key, or shows an older value,
+  /// Returns whether the history needs no correction. A witness that lacks the key, or shows an older value,
   /// proves nothing, because it may be the incomplete one.
   package func agrees(withCurrent current: SourceVersion?) -> Bool {
     guard !isInconsistent else { return false }
@@ -34,7 +34,8 @@ extension Fingerprint {
   func hasTime(of other: Fingerprint) -> Bool { storedAtMilliseconds / 1000 == other.storedAtMilliseconds / 1000 }
 
   fileprivate func isSameValue(as other: Fingerprint) -> Bool {
-    guard !isMarker, byteCount == other.byteCount else { return false }
-    return entityTag == other.entityTag || hasTime(of: other) && (lacksTag || other.lacksTag || byteCount == 0)
+    guard !isMarker else { return false }
+    if lacksTag || other.lacksTag { return byteCount == other.byteCount && hasTime(of: other) }
+    return entityTag == other.entityTag || byteCount == 0 && other.byteCount == 0 && hasTime(of: other)
   }
 }

@@ -1,4 +1,5 @@
 import KVCore
+import KVHTTP
 import KVReplica
 
 extension S3Gateway {
@@ -9,6 +10,8 @@ extension S3Gateway {
     try await checkKnowsRules(exchange)
     let cluster = values.singleFiles.current.value
     let allowed = access.grants(of: exchange.caller, at: client, cluster)
-    return .json(await ruleListing.describeSite(request, for: allowed, cluster).bytes)
+    let description = await ruleListing.describeSite(request, for: allowed, cluster)
+    let fields: HTTPFields = ["Content-Type": "application/json", "Cache-Control": "no-store"]
+    return .written(HTTPResponseHead(status: 200, fields: fields), description.bytes)
   }
 }

@@ -63,21 +63,11 @@ struct ClusterSites: SlotSites {
   }
 
   func sourceHistory(of key: [UInt8]) async throws(CommandError) -> [SourceVersion] {
-    try await sourceEntries(of: key, isOfVersions: listsVersions)
+    try await SourceKey(key: key, context: context, connections: connections).history()
   }
 
   func sourceCurrent(of key: [UInt8]) async throws(CommandError) -> SourceVersion? {
-    try await sourceEntries(of: key, isOfVersions: false).first
-  }
-
-  private func sourceEntries(of key: [UInt8], isOfVersions: Bool) async throws(CommandError) -> [SourceVersion] {
-    let bucket = context.listing.bucket
-    var request = SourceListRequest(
-      bucket: bucket, prefix: Array(key.dropFirst(bucket.utf8.count + 1)), listsVersions: isOfVersions)
-    // The listing continues with longer keys, which are not needed, so keep the page small.
-    request.limit = isOfVersions ? 200 : 1
-    return try await VersionListReader(nextPage: SourceListing(request, context.source, connections).next).readVersions(
-      key)
+    try await SourceKey(key: key, context: context, connections: connections).current()
   }
 
   /// Returns whether the source confirms that it has no such key. Uses GET, because a HEAD response cannot distinguish

@@ -75,11 +75,13 @@ struct ImportTally: Sendable {
     if unimportableKeys.count < Self.namedKeysMax { unimportableKeys[key] = reason }
   }
 
-  mutating func add(listed histories: KeyVersions, isAddressable: Bool) {
-    if histories.current?.fingerprint.isMarker == false {
-      (targetValueCount, targetSample) = (targetValueCount + 1, targetSample ?? histories.key)
-    }
-    for version in histories.source {
+  mutating func add(present current: TargetVersion?) {
+    guard let current, !current.fingerprint.isMarker else { return }
+    (targetValueCount, targetSample) = (targetValueCount + 1, targetSample ?? current.key)
+  }
+
+  mutating func add(listed versions: [SourceVersion], isAddressable: Bool = true) {
+    for version in versions {
       let fingerprint = version.fingerprint
       if version.isCurrent, !fingerprint.isMarker { objects.add(fingerprint) } else { oldVersions.add(fingerprint) }
       if sample == nil, !fingerprint.isMarker, isAddressable { sample = version }

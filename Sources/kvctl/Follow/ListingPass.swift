@@ -9,6 +9,8 @@ struct ListingPass: Sendable {
     let key: [UInt8]
     /// The key's versions in both listings, or nil if the key must be listed again individually.
     let listed: KeyVersions?
+    /// Whether the source's versions are still to be counted, because its listings disagree about them.
+    let needsCount: Bool
   }
 
   /// The most versions that a queued job carries. A key with more is listed again when it is processed.
@@ -22,7 +24,14 @@ struct ListingPass: Sendable {
     await work.workerPool.run("\(work.mode.rawValue) \(context.name)") { queue async throws(CommandError) in
       do throws(CommandError) { try await list(into: queue) } catch { work.report.end(with: error) }
     } work: { job, connections async throws(CommandError) in
-      _ = await work.process(job.key, listed: job.listed, work.sites(over: connections))
+      let sites = work.sites(over: connections)
+      var listed = job.listed
+      // If the key cannot be listed, processing it reports that.
+      if job.needsCount, !work.report.hasEnded, let histories = try? await KeyImport(of: job.key, sites).histories() {
+        work.tally.update { $0.add(listed: histories.source) }
+        listed = histories
+      }
+      _ = await work.process(job.key, listed: listed, sites)
     }
     return work.tally.value
   }
@@ -56,7 +65,11 @@ struct ListingPass: Sendable {
   private func job(for histories: KeyVersions, isInOrder: Bool, isConfirmed: Bool, _ sites: ClusterSites) -> Job? {
     let (key, plan) = (histories.key, sites.plan(histories))
     let isAddressable = context.obstacle(inName: key) == nil
-    work.tally.update { $0.add(listed: histories, isAddressable: isAddressable) }
+    let isDoubtful = isAddressable && context.listing.listsVersions && (!isConfirmed || histories.source.isEmpty)
+    work.tally.update { tally in
+      tally.add(present: histories.current)
+      if !isDoubtful { tally.add(listed: histories.source, isAddressable: isAddressable) }
+    }
     let hasUpkeep = work.mode == .copy && sites.upkeep(histories)?.hasWork == true
     let isDone = plan.isDone && !hasUpkeep && isConfirmed
     if work.mode == .verify {
@@ -69,6 +82,6 @@ struct ListingPass: Sendable {
     let isEnough =
       (isDone || work.mode != .verify && histories.target.isEmpty && isInOrder && isConfirmed)
       && histories.source.count + histories.target.count <= Self.queuedVersionsMax
-    return Job(key: key, listed: isEnough ? histories : nil)
+    return Job(key: key, listed: isEnough ? histories : nil, needsCount: isDoubtful && isInOrder)
   }
 }

@@ -190,12 +190,9 @@ extension SourceVersion {
   /// Returns the value described by a response's fields if it has replaced this version, or nil if the response is
   /// about this version.
   fileprivate func replaced(by fields: HTTPFields) -> SourceVersion? {
-    guard !isDescribed(by: fields, needsTag: false), let tag = SourcePage.entityTag(in: fields["ETag"]),
-      let time = fields["Last-Modified"].flatMap({ HTTPDate.parse($0, now: .now) })?.millisecondsSince1970,
-      let byteCount = fields["Content-Length"].flatMap({ Int(decimalDigits: $0) })
+    guard !isDescribed(by: fields, needsTag: false), var latest = SourceVersion(currentOf: key, fields),
+      !latest.fingerprint.lacksTag
     else { return nil }
-    var latest = SourceVersion(
-      key: key, id: nil, Fingerprint(storedAtMilliseconds: time, byteCount: byteCount, entityTag: tag), isCurrent: true)
     // The new value's time has not been validated.
     latest.isMisdated = true
     return latest

@@ -30,9 +30,15 @@ final class SourceListing {
     do { page = try SourcePage(try XMLDocument.parse(reply.text), answering: request) } catch {
       throw source.invalidResponseError("\(error)", subject)
     }
-    // A page that starts in the middle of a key's versions may repeat some of them.
+    // A page that starts in the middle of a key's versions may repeat some of them, and SeaweedFS lists some twice.
     let known = Set(previous.reversed().prefix { $0.key == previous.last?.key }.map(\.id))
-    let fresh = page.versions.filter { $0.key != previous.last?.key || !known.contains($0.id) }
+    var fresh: [SourceVersion] = []
+    for version in page.versions where version.key != previous.last?.key || !known.contains(version.id) {
+      let sameKey = fresh.reversed().prefix { $0.key == version.key }
+      if !sameKey.contains(where: { $0.id == version.id && $0.fingerprint == version.fingerprint }) {
+        fresh.append(version)
+      }
+    }
     emptyCount = fresh.isEmpty ? emptyCount + 1 : 0
     let isStuck =
       emptyCount >= Self.emptyPagesMax || !page.versions.isEmpty && page.versions == previous
