@@ -22,6 +22,8 @@ struct CommandError: Error, Equatable, Sendable {
     case deletionDeferred
     /// The first site was restored, or is another cluster.
     case sourceReplaced
+    /// The access key may not read what an import has stored.
+    case readingDenied
   }
 
   let status: ExitStatus

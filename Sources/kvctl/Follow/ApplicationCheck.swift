@@ -15,14 +15,14 @@ struct ApplicationCheck: Sendable {
     await pool.run("CHECK \(context.name)") { queue async throws(CommandError) in
       let request = VersionListRequest(prefix: context.prefix)
       let listing = VersionListing([request], context.nodes, retries: context.source.retries)
-      while !report.hasEnded, let page = try await listing.next() {
+      while !report.hasEnded, !report.isStopped, let page = try await listing.next() {
         for version in page.map(TargetVersion.init) where version.isCurrent && !version.fingerprint.isMarker {
           // The import has named such a key already, unless a client has written it.
           if context.obstacle(inName: version.key) == nil { await queue.add(version) }
         }
       }
     } work: { version, connections async throws(CommandError) in
-      guard !report.hasEnded else { return }
+      guard !report.hasEnded, !report.isStopped else { return }
       do throws(CommandError) {
         try await context.source.retries.run { () async throws(CommandError) in try await check(version, connections) }
         report.add(.unchanged)
@@ -47,6 +47,7 @@ struct ApplicationCheck: Sendable {
     if answer.status == 200, tag == version.fingerprint.entityTag, length == "\(version.fingerprint.byteCount)" {
       return
     }
+    if answer.status == 403 { throw CommandError(.failure, "HEAD \(key): access is denied", cause: .readingDenied) }
     // An import that has nothing to copy does not keep clients from writing.
     let request = VersionListRequest(prefix: version.key, listsExactKeyOnly: true)
     let now = try await VersionListing([request], context.nodes, connections: connections).reader.readVersions(

@@ -31,6 +31,8 @@ final class BackgroundCopies: Sendable {
 
   func isCopying(_ key: [UInt8]) -> Bool { state.withLock { $0.backlog.isRunning(key) } }
 
+  func isBehind(_ key: [UInt8]) -> Bool { state.withLock { $0.backlog.isBehind(key) } }
+
   var behindCount: Int { state.withLock { $0.backlog.behindCount } }
 
   var hasLeftOutKeys: Bool { state.withLock { $0.hasLeftOutKeys } }

@@ -86,11 +86,11 @@ final class Follower {
     completeUpTo = [completeUpTo, rule.completeUpTo].compactMap(\.self).max()
     (context.rules, context.policy) = (rules, try policy(by: rules, isHolding: isHolding))
     publishDetails()
-    try await checkSource(isRefreshed: isRefreshed, reported: rule.acceptedSite)
+    try await checkSource(isRefreshed: isRefreshed)
     // Use the earlier of this host's clock and the cluster's.
     backgroundCopies.beginPass(at: min(start, rules.now))
     let (tally, groupCount) = try await runPass()
-    try skippedKeys.update(from: tally)
+    try skippedKeys.update(from: tally, isUndecided: backgroundCopies.isBehind)
     publishDetails()
     if let proven = backgroundCopies.endSuccessfulPass().map({ min($0, rules.now) }) {
       completeUpTo = proven
@@ -134,13 +134,13 @@ final class Follower {
   }
 
   /// Checks that the source is still the accepted site, and follows its settings.
-  private func checkSource(isRefreshed: Bool, reported: SiteIdentity?) async throws(CommandError) {
+  private func checkSource(isRefreshed: Bool) async throws(CommandError) {
     if isRefreshed {
       let bucket = context.listing.bucket
       try await context.source.probe(
         at: HTTPTarget(s3: Array(bucket.utf8), ["versioning": []]), connections, subject: "BUCKET \(bucket)")
       let site = try await impatient.describeSource(.all, connections)
-      try adoptIfNoSiteIsAccepted(reported ?? site?.identity)
+      try adoptIfNoSiteIsAccepted(site?.identity)
       if let accepted = context.acceptedSite { try context.checkContinues(accepted, in: site?.identity) }
       let followed = Set(context.rules?.followed.keys.map(\.self) ?? [])
       checklist = await TakeOverChecklist(context, site, followed: followed, connections).lines

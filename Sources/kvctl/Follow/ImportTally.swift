@@ -5,6 +5,7 @@ import Synchronization
 /// The findings and changes of one pass over the keys.
 struct ImportTally: Sendable {
   static let namedKeysMax = 10_000
+  private static let samplesMax = 32
 
   /// A count of values and delete markers, with their total size.
   struct Amount: Sendable {
@@ -47,9 +48,9 @@ struct ImportTally: Sendable {
   var outOfSpace: (error: CommandError, byteCount: Int)?
   /// The number of deletions that an import has left to its next pass.
   var deferredDeletionCount = 0
-  /// The number of current values in this cluster, and the first of their keys.
+  /// The number of current values in this cluster, and the first few of their keys.
   var targetValueCount = 0
-  var targetSample: [UInt8]?
+  private(set) var targetSamples: [[UInt8]] = []
   /// The number of keys with an archived version that is still to be copied. Only a survey counts them.
   var archivedKeyCount = 0
   /// The number of entries in the slot listings of both clusters.
@@ -77,7 +78,8 @@ struct ImportTally: Sendable {
 
   mutating func add(present current: TargetVersion?) {
     guard let current, !current.fingerprint.isMarker else { return }
-    (targetValueCount, targetSample) = (targetValueCount + 1, targetSample ?? current.key)
+    targetValueCount += 1
+    if targetSamples.count < Self.samplesMax { targetSamples.append(current.key) }
   }
 
   mutating func add(listed versions: [SourceVersion], isAddressable: Bool = true) {

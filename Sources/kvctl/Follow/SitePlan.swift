@@ -52,12 +52,14 @@ struct SitePlan: Sendable {
     _ context: ImportContext, _ site: SiteDescription?, _ survey: ImportTally, _ connections: ConnectionCache
   ) async throws(CommandError) -> Bool {
     guard context.rules?.keepSecondsByPrefix[context.prefix] == nil,
-      site?.rules.keepSecondsByPrefix[context.prefix] != nil, let key = survey.targetSample
+      site?.rules.keepSecondsByPrefix[context.prefix] != nil
     else { return false }
     let sites = ClusterSites(context: context, connections: connections, report: BulkReport(), tally: SharedTally())
-    let importer = KeyImport(of: key, sites)
-    guard let current = try await sites.targetHistory(of: key).first(where: \.isCurrent) else { return false }
-    return try await !importer.isImported(current)
+    for key in survey.targetSamples {
+      guard let current = try await sites.targetHistory(of: key).first(where: \.isCurrent) else { continue }
+      if try await !KeyImport(of: key, sites).isImported(current) { return true }
+    }
+    return false
   }
 
   /// Throws if the source follows this cluster. Both sites would then be closed to clients.

@@ -54,6 +54,10 @@ struct SiteSetup: Sendable {
       _ = try Directory(path: directory.path, making: true)
     }
     let lock = try directory.lock()
+    // The plan has checked the identity in the follower's report, which hosts of an earlier release do not store.
+    if !isNew, !options.acceptsRestore, let accepted = try? directory.readAcceptedSite() {
+      try plan.context.checkContinues(accepted, in: plan.site?.identity)
+    }
     var words = arguments
     for (name, option) in [(FollowerDirectory.Name.key, "--key-file"), (.authorities, "--from-ca")] {
       try directory.write(name, files[name])

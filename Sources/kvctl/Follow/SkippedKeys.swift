@@ -34,8 +34,11 @@ struct SkippedKeys {
   /// Takes over the count that an earlier follower has reported, which may have run on another host.
   mutating func assumeAtLeast(_ reportedCount: Int) { count = max(count, reportedCount) }
 
-  mutating func update(from tally: ImportTally) throws(CommandError) {
-    if tally.unimportableKeys != reasons { try directory.writeKeys(.skipped, tally.unimportableKeys) }
-    (reasons, count) = (tally.unimportableKeys, tally.unimportableKeyCount)
+  /// Records the findings of a pass. A key that the pass has left to a background copy `isUndecided`, and stays listed.
+  mutating func update(from tally: ImportTally, isUndecided: ([UInt8]) -> Bool) throws(CommandError) {
+    let kept = reasons.filter { tally.unimportableKeys[$0.key] == nil && isUndecided($0.key) }
+    let found = tally.unimportableKeys.merging(kept) { new, _ in new }
+    if found != reasons { try directory.writeKeys(.skipped, found) }
+    (reasons, count) = (found, tally.unimportableKeyCount + kept.count)
   }
 }
