@@ -1,10 +1,11 @@
 # kvctl follow for good, with the cluster as the second site and as the first. The other site is a single host, or MinIO.
 
-# shellcheck disable=SC2030,SC2031,SC2154 # support.bash and bats set variables, and every test is a subshell.
+# shellcheck disable=SC2030,SC2031,SC2034,SC2154 # The helpers and bats share variables with the tests, and every test is a subshell.
 
 load ../helpers/lib/support
 load ../helpers/lib/s3
 load ../helpers/lib/stores
+load ../helpers/lib/sites
 load ../helpers/lib/setups
 
 setup() {
@@ -27,58 +28,9 @@ teardown() {
   remove_cluster
 }
 
-# other ARGUMENT...: kvctl on the single host.
-other() { env -u KVNODE_TOKEN_FILE "$KVCTL" "$@" --node "${SOURCE#*//}"; }
-
-# follow BUCKET ARGUMENT...
-follow() {
-  "$site" follow "$@" --from "${FROM:-$SOURCE}" --key-file old.key --yes --directory followers >planned
-  start_follower "${1%/}"
-}
-
-start_follower() {
-  local options=(--config "$config")
-  if [[ $site == other ]]; then options=(--node "${SOURCE#*//}"); fi
-  "$KVCTL" follower "followers/$1" "${options[@]}" >>followed 2>&1 3>&- &
-  followers+=($!)
-}
-
-kill_followers() {
-  local process
-  for process in "${followers[@]}"; do
-    kill -KILL "$process" 2>/dev/null || true
-    wait "$process" 2>/dev/null || true
-  done
-  followers=()
-}
-
-# The single host follows the cluster, with a key that can only read.
-follow_cluster() {
-  (umask 077 && printf 'aws_access_key_id = second\naws_secret_access_key = %s\n' "$MAIN_SECRET-second" >old.key)
-  site=other FROM=$ENDPOINT
-  unset KVNODE_TOKEN_FILE
-  follow "$@"
-  export KVNODE_TOKEN_FILE=$PWD/root.token
-}
-
-# cluster_does COMMAND ARGUMENT...: like stores_do, with the cluster as the source.
-cluster_does() { SOURCE_KEY=main SOURCE_SECRET=$SECRET ENDPOINT=$SOURCE /usr/bin/python3 "$HELPERS/clients/s3_import.py" "http://127.0.0.2:$PORT" "$@"; }
-
-# The earliest time of all followed prefixes.
-complete_up_to() { "$site" rule list --json | jq -r '[.rules[] | select(.kind == "follow") | .complete_up_to // ""] | min'; }
-
-is_complete_after() { [[ $(complete_up_to) > $1 ]]; }
-
-# Waits until all that was written so far is called complete.
-await_complete() { eventually 45 is_complete_after "$(date -u +%FT%T.%3NZ)"; }
-
 count_versions() { curl --silent --fail --user "main:$SECRET" "$ENDPOINT/photos/?list&versions" | jq '.versions | length'; }
 
 has_value_or_failure() { other get "$1" 2>/dev/null | cmp --silent - "$2" || grep -qF "$1" followed; }
-
-says() { [[ $("${@:2}" 2>&1 || true) =~ $1 ]]; }
-
-write() { printf %s "$3" | "$1" put "$2" -; }
 
 @test "versions, tags and locks arrive, other clients wait, and taking over ends the follower" {
   run_other_kvnode
