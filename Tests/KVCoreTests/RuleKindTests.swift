@@ -15,6 +15,7 @@ import Testing
       .keep(seconds: 7), .versioning(BucketVersioning(isEnabled: true)), .expiry(ofVersions), .publicAccess(access),
       .denial(PublicAccess([.read])), .following(Following(source: "http://a")),
       .following(Following(source: "http://a").asSecondSite), .quota(bytes: 4096),
+      .temporaryKeep(TemporaryKeep(seconds: 7, closedAtMilliseconds: 9)),
     ]
   }
 
@@ -37,16 +38,18 @@ import Testing
   @Test func eachStoredFormNamesTheFeatureThatReadsIt() {
     let features: [ProtocolLevel.Feature?] = [
       nil, nil, nil, .versions, .versions, .versions, .publicPatterns, .publicPatterns, .following, .secondSites,
-      .sizes,
+      .sizes, .temporaryKeep,
     ]
     #expect(Self.effects.map { PrefixRule(prefix: Self.prefix, $0).neededFeature } == features)
   }
 
   @Test func onlyS3SetsDenialsAndVersioning() {
-    #expect(PrefixRule.Kind.removable == [.expiry, .publicAccess, .origins, .keep, .following, .quota])
+    #expect(PrefixRule.Kind.removable == [.expiry, .publicAccess, .origins, .keep, .following, .quota, .temporaryKeep])
   }
 
-  @Test(arguments: ["expire=90", "keep=7", "size=4096", "public", "origins=*", "follow=a", "second-site=a"])
+  @Test(arguments: [
+    "expire=90", "keep=7", "size=4096", "public", "origins=*", "follow=a", "second-site=a", "temporary-keep=7",
+  ])
   func queryParametersKeepTheirNames(text: String) throws {
     let parts = text.split(separator: "=").map(String.init)
     let value = parts.dropFirst().first

@@ -83,6 +83,24 @@ import Testing
     #expect(target.last ?? 0 == source.last ?? 0)
   }
 
+  @Test(
+    arguments: [
+      ([1, 2], [1], false), ([1], [], false), ([1], [1], false), ([1], [1, 2], true), ([], [1], true),
+    ] as [([Int], [Int], Bool)])
+  func knowsWhetherItGoesBackInTime(source: [Int], target: [Int], goesBack: Bool) {
+    #expect(plan(source: source, target: target).goesBackInTime == goesBack)
+  }
+
+  @Test(arguments: [(5, 3, true), (6, 3, false), (5, 4, false)] as [(Int64, Int, Bool)])
+  func aValueWithoutAnETagIsKnownByItsTimeAndSize(time: Int64, byteCount: Int, isDone: Bool) {
+    let untagged = Fingerprint(storedAtMilliseconds: time, byteCount: byteCount, entityTag: "")
+    let copy = Fingerprint(storedAtMilliseconds: 5, byteCount: 3, entityTag: "computed")
+    let histories = KeyVersions(
+      key: Self.key, source: [SourceVersion(key: Self.key, id: "1", untagged, isCurrent: true)],
+      target: [TargetVersion(key: Self.key, name: .null, copy, isCurrent: true)])
+    #expect(KeyPlan(histories).isDone == isDone)
+  }
+
   @Test func pairsTheCurrentValuesIfAnOlderCopyLooksAlike() {
     let pairs = histories(source: [0, 1], target: [1, 2, 1]).pairs
     #expect(pairs.map { [$0.source.isCurrent, $0.target.isCurrent] } == [[true, true]])
@@ -101,7 +119,7 @@ import Testing
       VersionListReader<TargetVersion, Never> { page(&target) }
     )
     var found: [String] = []
-    while let next = await KeyVersions.next(of: readers.0, and: readers.1) {
+    while let next = await KeyVersions.next(of: readers.0, and: readers.1)?.histories {
       found.append("\(String(decoding: next.key, as: UTF8.self))\(next.source.count)\(next.target.count)")
     }
     #expect(found == ["a20", "b12", "c01", "d31", "e02"])

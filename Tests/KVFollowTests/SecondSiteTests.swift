@@ -26,8 +26,8 @@ import Testing
       target: target)
   }
 
-  private func upkeep(_ histories: KeyVersions, missingSince time: Int64? = nil) -> KeyUpkeep {
-    KeyUpkeep(histories, policy) { versions in time.map { time in versions.map { _ in time } } }
+  private func upkeep(_ histories: KeyVersions, missingSince time: Int64 = 0) -> KeyUpkeep {
+    KeyUpkeep(histories, policy) { versions in versions.map { _ in time } }
   }
 
   @Test func aVersionThatTheSourcePurgesLateStaysForTheWholeKeepTime() {

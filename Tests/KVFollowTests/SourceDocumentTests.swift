@@ -33,9 +33,54 @@ import Testing
     #expect(page.next == nil)
   }
 
+  /// Returns where the listing continues after a page of versions that ends with `key`, or is empty.
+  private func position(after key: String?, marker: String) throws -> [String] {
+    let entry = key.map {
+      "<Version><Key>\($0)</Key><VersionId>last</VersionId><IsLatest>true</IsLatest>\(Self.entry)</Version>"
+    }
+    let page = try page(
+      "<EncodingType>url</EncodingType><IsTruncated>true</IsTruncated><NextKeyMarker>\(marker)</NextKeyMarker>"
+        + "<NextVersionIdMarker>next</NextVersionIdMarker>\(entry ?? "")", root: "ListVersionsResult",
+      isOfVersions: true)
+    return text(page.next?.target).split(separator: "&").filter { $0.contains("marker=") }.map {
+      String($0.drop { $0 != "=" }.dropFirst())
+    }
+  }
+
+  @Test(
+    arguments: [
+      // S3 encodes the marker, and Ceph's gateway does not.
+      ("a%257A", "a%257A", ["a%257A", "next"]), ("a%257A", "a%7A", ["a%257A", "next"]),
+      ("a%25", "a%", ["a%25", "next"]), ("a%2Bb", "a+b", ["a%2Bb", "next"]),
+      // MinIO appends the name of its cache.
+      ("a", "a[minio_cache:v2]", ["a%5Bminio_cache%3Av2%5D", "next"]),
+      // A marker beyond the page would skip keys.
+      ("a", "az", ["a", "last"]),
+      // An empty page has nothing to compare with, so the earlier reading is used.
+      (nil, "a%7A", ["a%257A", "next"]), (nil, "a+b", ["a%20b", "next"]),
+    ] as [(String?, String, [String])])
+  func checksTheMarkerAgainstThePage(key: String?, marker: String, wanted: [String]) throws {
+    #expect(try position(after: key, marker: marker) == wanted)
+  }
+
+  @Test(arguments: ["", "<ETag/>", "<ETag>&#34;&#34;</ETag>"])
+  func takesAnEntryWithoutAnETagForAValue(tag: String) throws {
+    let entry = Self.entry.replacing("<ETag>&#34;ab-2&#34;</ETag>", with: tag)
+    let page = try page("<IsTruncated>false</IsTruncated><Contents><Key>a</Key>\(entry)</Contents>")
+    #expect(page.versions.map(\.fingerprint.lacksTag) == [true])
+  }
+
+  @Test(arguments: [("GLACIER", true), ("DEEP_ARCHIVE", true), ("GLACIER_IR", false), ("STANDARD", false)])
+  func recognizesArchivedValues(name: String, isArchived: Bool) throws {
+    let entry = "<Key>a</Key>\(Self.entry)<StorageClass>\(name)</StorageClass>"
+    let page = try page("<IsTruncated>false</IsTruncated><Contents>\(entry)</Contents>")
+    #expect(page.versions.map(\.isArchived) == [isArchived])
+  }
+
   @Test func goesOnWhereAPageOfVersionsEnds() throws {
     let page = try page(
-      "<EncodingType>url</EncodingType><IsTruncated>true</IsTruncated><NextKeyMarker>a+%5Bx%5D</NextKeyMarker>"
+      "<EncodingType>url</EncodingType><IsTruncated>true</IsTruncated>"
+        + "<NextKeyMarker>a%5Bminio_cache%3Ax+y%5D</NextKeyMarker>"
         + "<NextVersionIdMarker>7</NextVersionIdMarker><DeleteMarker><Key>a</Key><VersionId>8</VersionId><IsLatest>true</IsLatest>"
         + "\(Self.entry)</DeleteMarker><Version><Key>a</Key><VersionId>null</VersionId><IsLatest>false</IsLatest>\(Self.entry)</Version>",
       root: "ListVersionsResult", isOfVersions: true)
@@ -43,7 +88,9 @@ import Testing
     #expect(page.versions.map(\.sourceMetadata.isNull) == [false, true])
     #expect(
       text(page.next?.target)
-        == "/photos?encoding-type=url&key-marker=a%20%5Bx%5D&max-keys=1000&prefix=a&version-id-marker=7&versions=")
+        == "/photos?encoding-type=url&key-marker=a%5Bminio_cache%3Ax%20y%5D&max-keys=1000&prefix=a"
+        + "&version-id-marker=7&versions="
+    )
   }
 
   @Test(arguments: [

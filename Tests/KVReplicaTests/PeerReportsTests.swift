@@ -1,5 +1,6 @@
 import KVCluster
 import KVCore
+import KVLinux
 import Testing
 
 @testable import KVReplica

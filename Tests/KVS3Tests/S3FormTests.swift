@@ -42,7 +42,7 @@ struct S3FormTests {
     arguments: [
       ([("acl", "private")], .invalidArgument), ([("key", "")], .invalidArgument),
       ([("key", "${filename}")], .invalidArgument),
-      ([("key", "a"), ("KEY", "b")], .invalidArgument), ([("key", "\u{85}")], .invalidURI),
+      ([("key", "a"), ("KEY", "b")], .invalidArgument), ([("key", "\u{85}")], nil),
       ([("key", String(repeating: "a", count: 1021))], .keyTooLong),
       ([("key", "a"), ("x-amz-meta-a", "a\nb")], .invalidArgument),
       ([("key", "a"), ("x-amz-meta-a b", "")], .invalidArgument),

@@ -148,7 +148,7 @@ struct S3RequestTests {
       ("GET /bbb?max-keys=blah", .invalidArgument), ("GET /bbb?max-keys=-1", .invalidArgument),
       ("GET /bbb?encoding-type=xml", .invalidArgument),
       ("GET /bbb?list-type=2&continuation-token=%21", .invalidArgument),
-      ("GET /bbb/%C2%AE%C2%8A-", .invalidURI), ("GET /bbb/%AE", .invalidURI), ("GET /bbb/k?a=%2", .invalidURI),
+      ("GET /bbb/%AE", .invalidURI), ("GET /bbb/k?a=%2", .invalidURI),
       ("PUT /bbb/k?versionId=ffffffffffffff00fffe", .invalidArgument), ("DELETE /bbb/k?retention", .invalidRequest),
       ("GET /bbb/k?versionId=1", .noSuchVersion), ("PUT /bbb/k?uploadId=u", .invalidArgument),
       ("PUT /bbb/k?uploadId=u&partNumber=0", .invalidArgument),
@@ -160,6 +160,13 @@ struct S3RequestTests {
   func whatIsWrongHasItsCode(line: String, code: S3Error.Code) {
     let error = #expect(throws: S3Error.self) { try Self.request(line) }
     #expect(error?.code == code)
+  }
+
+  @Test(arguments: [("%C2%80", true), ("%C2%AE%C2%8A-", true), ("%C2%9F", true), ("%C2%A0", false), ("%C3%80", false)])
+  func aKeyWithAC1ControlCharacterIsAccepted(encoded: String, hasControl: Bool) throws {
+    let text = Array(encoded.utf8)
+    _ = try Self.request("GET /bbb/\(encoded)")
+    #expect(S3ObjectKey.hasC1Control(try PercentCoding.decode(text.span)) == hasControl)
   }
 
   @Test(arguments: [
