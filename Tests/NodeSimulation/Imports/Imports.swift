@@ -6,18 +6,29 @@ import SimulationSupport
 /// sometimes lack all keys.
 extension NodeWorld {
   static let importedPrefixes = ["imported/", "\(VersionedKey.bucket)/imported/"]
-  /// The source never deletes the first, and removes versions of the last for good.
+  /// The source never deletes `steady` and `omitted`. It removes versions of `pruned` for good, refuses to deliver some
+  /// versions of `refusing`, and shows `omitted` only in its plain listing.
   private static let importedKeys = (
     steady: "imported/steady", plain: "imported/plain", growing: "\(importedPrefixes[1])growing",
-    pruned: "\(importedPrefixes[1])pruned"
+    pruned: "\(importedPrefixes[1])pruned", refusing: "\(importedPrefixes[1])refusing",
+    omitted: "\(importedPrefixes[1])omitted"
   )
-  private static let allImported = [importedKeys.steady, importedKeys.plain, importedKeys.growing, importedKeys.pruned]
+  private static let allImported = [
+    importedKeys.steady, importedKeys.plain, importedKeys.growing, importedKeys.pruned, importedKeys.refusing,
+    importedKeys.omitted,
+  ]
   private static let sourceChangesMax = 12
 
   var sites: SimulatedSites {
     SimulatedSites(source: source, client: client) { [self] in
       driver.draw { $0.pick(administrator.members) }.index
     }
+  }
+
+  func keyImport(of key: String) -> KeyImport<SimulatedSites> {
+    var sites = sites
+    sites.listsVersions = ModelSource.isInVersionedBucket(key)
+    return KeyImport(of: Array(key.utf8), sites)
   }
 
   func setFollowing(_ isOn: Bool) async throws {
@@ -31,7 +42,7 @@ extension NodeWorld {
   @discardableResult
   func importKey(_ key: String) async throws -> KeyOutcome {
     try await eventually(pauseSeconds: 1) {
-      let outcome = try await KeyImport(of: Array(key.utf8), sites).run()
+      let outcome = try await keyImport(of: key).run()
       guard outcome != .changing, outcome != .blocked(.unreadable) else { throw Unsettled("\(key) cannot be imported") }
       return outcome
     }
@@ -39,6 +50,7 @@ extension NodeWorld {
 
   func beginImport() async throws {
     try await setFollowing(true)
+    source.omittedKeys = [Self.importedKeys.omitted]
     for key in Self.allImported { source.write(key) }
     try await importKey(Self.importedKeys.steady)
   }
@@ -55,7 +67,9 @@ extension NodeWorld {
       if choice == 0, key == Self.importedKeys.pruned {
         source.removeNewest(of: key)
       } else {
-        source.write(key, isDeletion: choice == 1 && key != Self.importedKeys.steady)
+        let mayDelete = ![Self.importedKeys.steady, Self.importedKeys.omitted].contains(key)
+        source.write(
+          key, isDeletion: choice == 1 && mayDelete, isRefused: choice > 1 && key == Self.importedKeys.refusing)
       }
       source.hidesKeys = driver.draw { $0.chance(0.2) }
     }
@@ -65,7 +79,7 @@ extension NodeWorld {
   private func follow(until endSeconds: Double) async throws {
     while driver.seconds < endSeconds {
       await pause(driver.draw { $0.ticks(0...1.2) })
-      _ = try? await KeyImport(of: Array(driver.draw { $0.pick(Self.allImported) }.utf8), sites).run()
+      _ = try? await keyImport(of: driver.draw { $0.pick(Self.allImported) }).run()
     }
   }
 
@@ -88,8 +102,11 @@ extension NodeWorld {
   /// One more pass brings everything. Afterwards the keys are removed, as the other judges do not know them.
   func endImport() async throws {
     for key in Self.allImported {
-      try await importKey(key)
-      try await judgeImported(key, mayHaveMore: key == Self.importedKeys.pruned)
+      let outcome = try await importKey(key)
+      try await judgeImported(key, mayHaveMore: [Self.importedKeys.pruned, Self.importedKeys.omitted].contains(key))
+      guard (outcome.refusedVersion != nil) == source.history(of: key).contains(where: \.isRefused) else {
+        throw Violation("an import does not name exactly the keys with a refused version")
+      }
     }
     try await setFollowing(false)
     for key in Self.allImported { try await removeAllVersions(of: key) }
@@ -112,9 +129,10 @@ extension NodeWorld {
     }
   }
 
-  /// Each version of the source is here once and in its place, with its time, bytes and lock.
+  /// Each version that the source lists and delivers is here once and in its place, with its time, bytes and lock.
   func judgeImported(_ key: String, mayHaveMore: Bool = false) async throws {
-    let (wanted, shown) = (source.history(of: key), try await importedVersions(of: key))
+    let listed = source.history(of: key).suffix(source.omittedKeys.contains(key) ? 1 : .max)
+    let (wanted, shown) = (listed.filter { !$0.isRefused }, try await importedVersions(of: key))
     let isCopy = { (copy: ShownVersion, version: ModelSource.Version) in
       copy.forFollower.fingerprint == version.listed.fingerprint && copy.entityTag == version.value.map(Values.tag)
         && copy.lockedUntilMilliseconds == version.lock.retention?.untilMilliseconds
@@ -132,5 +150,12 @@ extension NodeWorld {
     guard shown.first(where: \.isCurrent)?.entityTag == wanted.last?.value.map(Values.tag) else {
       throw Violation("\(key) has another value than its source")
     }
+  }
+}
+
+extension KeyOutcome {
+  /// The version that the outcome names as refused by the model of the source.
+  var refusedVersion: SourceVersion? {
+    if case .partial(_, let version, SimulatedSites.refusalReason) = self { version } else { nil }
   }
 }

@@ -19,7 +19,7 @@ struct SimulatedFollower: Sendable {
 
   init(_ listing: SourceListRequest, _ sites: SimulatedSites) {
     (self.listing, self.sites) = (listing, sites)
-    self.sites.missing = listing.listsVersions ? MissingTimes() : nil
+    self.sites.listsVersions = listing.listsVersions
   }
 
   var prefix: String { String(decoding: listing.prefixWithBucket, as: UTF8.self) }
@@ -29,12 +29,25 @@ struct SimulatedFollower: Sendable {
 
   mutating func restart(with saved: [UInt8]) { notes = SlotDigestCache(terms: "", saved: saved) }
 
+  /// Accepts the source as it is now. From then on, the follower pauses if the source does not continue that history.
+  mutating func acceptSource() { sites.acceptedSite = sites.source.identity }
+
+  /// Returns this follower after it has noticed that the source's bucket has no versioning.
+  func withoutVersioning() -> SimulatedFollower {
+    var plain = listing
+    plain.listsVersions = false
+    var follower = SimulatedFollower(plain, sites)
+    follower.keepSeconds = keepSeconds
+    return follower
+  }
+
   /// Returns how many keys it has worked on; nil if something has failed.
   func pass() async -> Int? {
     var sites = sites
     sites.policy = SitePolicy(keepSeconds: keepSeconds, nowMilliseconds: sites.nowMilliseconds)
     sites.policy?.isRemovalPaused = isHolding
     sites.policy?.detectsTagAndLockChanges = true
+    guard (try? await sites.confirmSourceIdentity()) != nil else { return nil }
     let all = SlotsRequest(prefix: listing.prefixWithBucket)
     guard let source = try? await sites.sourceSlots(all), let target = try? await sites.targetSlots(all) else {
       return nil

@@ -5,21 +5,25 @@ import KVLinux
 
 /// The way of a follower to the model of a source, and to the simulated cluster. Any request may fail.
 struct SimulatedSites: SlotSites, Sendable {
+  static let refusalReason = "InvalidObjectState"
+
   let source: ModelSource
   let client: SimulatedClient
   let drawHost: @Sendable () -> Int
   let sourceName = "minio:9000"
   /// Nil for an import.
   var policy: SitePolicy?
-  /// Nil for a source without versions.
-  var missing: MissingTimes?
+  var listsVersions = false
+  var missing = MissingTimes()
+  /// Nil for a follower that accepts any history of its source.
+  var acceptedSite: SiteIdentity?
 
   var nowMilliseconds: Int64 { Instant.wallMilliseconds }
 
   func policy(for key: [UInt8]) -> SitePolicy? { policy }
 
-  func missingSince(_ versions: [VersionName], of key: [UInt8]) -> [Int64]? {
-    missing?.since(versions, of: key, atMilliseconds: nowMilliseconds)
+  func missingSince(_ versions: [VersionName], of key: [UInt8]) -> [Int64] {
+    missing.since(versions, of: key, atMilliseconds: nowMilliseconds)
   }
 
   func sourceSlots(_ request: SlotsRequest) async throws(Unsettled) -> SlotsResponse { source.slots(request) }
@@ -41,10 +45,30 @@ struct SimulatedSites: SlotSites, Sendable {
   }
 
   func sourceHistory(of key: [UInt8]) async throws(Unsettled) -> [SourceVersion] {
-    let history = source.hidesKeys ? [] : source.history(of: Self.name(key))
+    defer { source.noteListing() }
+    let isOmitted = source.hidesKeys || source.omittedKeys.contains(Self.name(key))
+    let history = isOmitted ? [] : source.history(of: Self.name(key))
     return history.reversed().enumerated().map {
       SourceVersion(key: key, id: $1.listed.id, $1.listed.fingerprint, isCurrent: $0 == 0)
     }
+  }
+
+  func sourceCurrent(of key: [UInt8]) async throws(Unsettled) -> SourceVersion? {
+    guard !source.hidesKeys, let last = source.history(of: Self.name(key)).last, last.value != nil else { return nil }
+    return SourceVersion(key: key, id: nil, last.listed.fingerprint, isCurrent: true)
+  }
+
+  func confirmSourceIdentity() async throws(Unsettled) {
+    defer { source.noteIdentityCheck() }
+    if let change = acceptedSite?.breakOfHistory(in: source.identity) { throw Unsettled("paused: \(change)") }
+  }
+
+  func refusal(of version: SourceVersion) async throws(Unsettled) -> String? {
+    original(of: version)?.isRefused == true ? Self.refusalReason : nil
+  }
+
+  private func original(of version: SourceVersion) -> ModelSource.Version? {
+    source.history(of: Self.name(version.key)).first { $0.listed.fingerprint == version.fingerprint }
   }
 
   func sourceLacks(_ key: [UInt8]) async throws(Unsettled) -> Bool {
@@ -57,17 +81,15 @@ struct SimulatedSites: SlotSites, Sendable {
     return try? ValueFields(reply.fields).importMark
   }
 
-  func copy(_ version: SourceVersion, over present: ExpectedKeyState) async throws(Unsettled) -> ExpectedKeyState? {
-    let history = source.history(of: Self.name(version.key))
-    guard let found = history.first(where: { $0.listed.fingerprint == version.fingerprint }), let value = found.value
-    else {
-      return nil
-    }
+  func copy(_ version: SourceVersion, over present: ExpectedKeyState) async throws(Unsettled) -> CopyResult {
+    guard let found = original(of: version), let value = found.value else { return .changed }
+    guard value != source.failingValue else { throw Unsettled("a download times out") }
+    if found.isRefused { return .refused(reason: Self.refusalReason) }
     var fields = fields(of: version, lock: found.lock, over: present)
     let mark = importMark(of: version.key, version.fingerprint)
     fields.append(
       ValueFields.s3Name, "etag=\(version.fingerprint.entityTag ?? "")&\(ImportMark.name)=\(mark)\(found.tagsText)")
-    return try await write("PUT", version.key, fields, Values.bytes(of: value))
+    return CopyResult(try await write("PUT", version.key, fields, Values.bytes(of: value)))
   }
 
   func delete(as marker: SourceVersion, over present: ExpectedKeyState) async throws(Unsettled) -> ExpectedKeyState? {
@@ -75,8 +97,7 @@ struct SimulatedSites: SlotSites, Sendable {
   }
 
   func amend(_ target: TargetVersion, like version: SourceVersion) async throws(Unsettled) {
-    let found = source.history(of: Self.name(version.key)).first { $0.listed.fingerprint == version.fingerprint }
-    guard let found else { return }
+    guard let found = original(of: version) else { return }
     let tags = found.label.map { "<Tag><Key>label</Key><Value>\($0)</Value></Tag>" } ?? ""
     let reply = await client.send(
       "PUT", "\(Self.name(version.key))?tagging\(version.id == nil ? "" : "&versionId=\(target.name)")",

@@ -9,6 +9,8 @@ extension Story {
     Story("import-fence", with: [.readme]) { try await $0.writeBesideFollower() },
     Story("later-import", with: [.readme]) { try await $0.importAgain() },
     Story("import-and-expiry") { try await $0.importOverdueValues() },
+    Story("import-refusals") { try await $0.importAroundRefusals() },
+    Story("import-witness") { try await $0.importWithSecondWitness() },
   ]
 }
 
@@ -19,6 +21,14 @@ extension NodeWorld {
   func setVersioning(_ status: String) async throws {
     try await insistOnS3(VersionedKey.bucket)
     try await insistOnS3("\(VersionedKey.bucket)?versioning", Self.versioning.replacing("Enabled", with: status))
+  }
+
+  /// Enables versioning and Object Lock, which the copy of every third value of the model needs.
+  func enableLocks() async throws {
+    try await setVersioning("Enabled")
+    try await insistOnS3(
+      "\(VersionedKey.bucket)?object-lock",
+      "<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled></ObjectLockConfiguration>")
   }
 
   private func importAndJudge(_ key: String) async throws {
@@ -48,9 +58,9 @@ extension NodeWorld {
         + "<Mode>COMPLIANCE</Mode><Days>1</Days></DefaultRetention></Rule></ObjectLockConfiguration>")
     for (key, isDeletion) in [("\(Self.versioned)-marker", true), ("\(Self.versioned)-value", false)] {
       for _ in 0..<(isDeletion ? 1 : 3) { source.write(key, isDeletion: isDeletion) }
-      let stale = try await KeyImport(of: Array(key.utf8), sites).histories()
+      let stale = try await keyImport(of: key).histories()
       try await importAndJudge(key)
-      _ = try await KeyImport(of: stale.key, sites).run(listed: stale)
+      _ = try await keyImport(of: key).run(listed: stale)
       try await judgeImported(key)
     }
     try reach("a lock is imported", if: source.history(of: "\(Self.versioned)-value").contains { !$0.lock.isEmpty })
@@ -151,5 +161,56 @@ extension NodeWorld {
       throw Violation("a keep rule counts from the source's time")
     }
     try reach("it has expired", if: hasExpired)
+  }
+
+  /// The source refuses an old version for good. Later, the download of another version times out for a while.
+  fileprivate func importAroundRefusals() async throws {
+    try await enableLocks()
+    try await setFollowing(true)
+    let key = Self.versioned
+    for isRefused in [false, true, false] { source.write(key, isRefused: isRefused) }
+    let (refused, outcome) = (source.history(of: key)[1].listed.fingerprint, try await importKey(key))
+    guard try await importedVersions(of: key).count == 2 else {
+      throw Violation("a refused version blocks a newer one")
+    }
+    guard outcome.refusedVersion?.fingerprint == refused else {
+      throw Violation("an import does not name a refused version")
+    }
+    // The first repetition has nothing to copy, and the second has a new version.
+    for hasNewVersion in [false, true] {
+      if hasNewVersion { source.write(key) }
+      guard try await importKey(key).refusedVersion?.fingerprint == refused else {
+        throw Violation("a later import does not name a refused version again")
+      }
+      try await judgeImported(key)
+    }
+    source.write(key)
+    source.failingValue = source.history(of: key).last?.value
+    source.write(key)
+    let hasFailed = await (try? keyImport(of: key).run()) == nil
+    source.failingValue = nil
+    try await importAndJudge(key)
+    try reach("a download has timed out", if: hasFailed)
+  }
+
+  /// The listing of versions omits a key. Then another key is written twice between its two listings.
+  fileprivate func importWithSecondWitness() async throws {
+    try await enableLocks()
+    try await setFollowing(true)
+    let (key, omitted) = (Self.versioned, "\(Self.versioned)-omitted")
+    source.omittedKeys = [omitted]
+    for count in 1...2 {
+      source.write(omitted)
+      try await importKey(omitted)
+      guard try await importedVersions(of: omitted).count == count else {
+        throw Violation("an import has missed a value that the plain listing shows")
+      }
+    }
+    source.omittedKeys = []
+    try await importAndJudge(omitted)
+    source.write(key)
+    source.afterNextListing { [source] in for _ in 0..<2 { source.write(key) } }
+    try await importAndJudge(key)
+    try reach("a key is written between its listings", if: source.history(of: key).count == 3)
   }
 }

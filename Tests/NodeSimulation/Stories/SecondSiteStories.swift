@@ -8,6 +8,10 @@ extension Story {
   static let ofSecondSites = [
     Story("site-notes", with: [.readme]) { try await $0.followByNotes() },
     Story("site-keeps", with: [.readme]) { try await $0.outlastThief() },
+    Story("site-outlasts-versioning") { try await $0.outlastLossOfVersioning() },
+    Story("site-pauses") { try await $0.pauseAfterRestores() },
+    Story("site-identity", with: [.readme]) { try await $0.reportRestore() },
+    Story("temporary-keep") { try await $0.keepTemporarily() },
     Story("site-reports", with: [.readme]) { try await $0.reportProgress() },
     Story("slot-digests", with: [.readme]) { try await $0.listSlotsWithoutHosts() },
   ]
@@ -47,10 +51,7 @@ extension NodeWorld {
 
   /// The first site loses a key with all its versions, and an old version of another.
   fileprivate func outlastThief() async throws {
-    try await setVersioning("Enabled")
-    try await insistOnS3(
-      "\(VersionedKey.bucket)?object-lock",
-      "<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled></ObjectLockConfiguration>")
+    try await enableLocks()
     try await beginSecondSite(keepSeconds: 30)
     var follower = followers[1]
     follower.keepSeconds = 30
@@ -81,6 +82,140 @@ extension NodeWorld {
     firstSite.histories[stolen] = []
     try await expectVersions([stolen: 0], after: 40, follower, "a version stays although its time is over")
     try reach("all has gone in its time", if: true)
+  }
+
+  /// The first site's bucket is deleted, and created again without versioning. The keep time of its old versions would
+  /// be over if it counted from their replacement.
+  fileprivate func outlastLossOfVersioning() async throws {
+    try await setVersioning("Enabled")
+    try await beginSecondSite(keepSeconds: 30)
+    var follower = followers[1]
+    follower.keepSeconds = 30
+    let key = "\(follower.prefix)a"
+    for _ in 0..<2 { firstSite.write(key) }
+    try await settle(follower, key)
+    await pause(35)
+    firstSite.recreateWithoutVersioning()
+    firstSite.write(key)
+    follower = follower.withoutVersioning()
+    try await expectVersions([key: 3], after: 20, follower, "a second site has removed a version early")
+    try await expectVersions([key: 1], after: 25, follower, "a version stays although its time is over")
+    try reach("the lost versions have gone in their time", if: true)
+  }
+
+  /// The first site goes back to a backup that lacks a value, a key or a tag, and at last is replaced by another
+  /// cluster. Each time that happens in a pass, after the follower has checked the identity.
+  fileprivate func pauseAfterRestores() async throws {
+    try await beginSecondSite()
+    var follower = followers[0]
+    follower.acceptSource()
+    let (old, new) = ("\(follower.prefix)a", "\(follower.prefix)b")
+    firstSite.write(old)
+    try await settle(follower, old)
+    let cases: [(key: String, changesTag: Bool, cluster: String?)] = [
+      (old, false, nil), (new, false, nil), (old, true, nil), (old, false, "other"),
+    ]
+    for (key, changesTag, cluster) in cases {
+      let backup = firstSite.histories
+      if changesTag { firstSite.relabel(key) } else { firstSite.write(key) }
+      try await settle(follower, key)
+      let later = try await currentProperties(of: key)
+      firstSite.afterNextIdentityCheck { [firstSite] in firstSite.restore(backup, as: cluster) }
+      let results = [await follower.pass(), await follower.pass()]
+      guard try await currentProperties(of: key) == later else {
+        throw Violation("a second site has gone back in time with its source")
+      }
+      guard results == [nil, nil] else { throw Violation("a paused follower calls its site complete") }
+      try reach("the first site is restored during a pass", if: firstSite.histories == backup)
+      follower.acceptSource()
+      try await settle(follower, key)
+    }
+  }
+
+  /// Returns the S3 ETag and the tags of the key's value; nil if it has none.
+  private func currentProperties(of key: String) async throws -> String? {
+    try await ask("HEAD", key, on: [200, 404]).fields[ValueFields.s3Name]
+  }
+
+  /// This cluster is a first site. It is restarted, restored, and restarted again.
+  fileprivate func reportRestore() async throws {
+    let backup = await backUp(withSystem: false)
+    let before = try await identity(at: 0)
+    try await restartAll()
+    guard try await breaks(after: before) == [nil, nil, nil] else { throw Violation("a restart counts as a restore") }
+    try await restore(backup)
+    let isRestore = { (change: SiteIdentity.Break?) in change != nil && change != .otherCluster }
+    guard try await breaks(after: before).allSatisfy(isRestore) else {
+      throw Violation("a cluster does not report its restore")
+    }
+    await pause(20)
+    try await ask("PUT", "?rules&resume")
+    let accepted = try await identity(at: 0)
+    try await restartAll()
+    guard try await breaks(after: before).allSatisfy(isRestore) else {
+      throw Violation("a cluster has forgotten its restore")
+    }
+    guard try await breaks(after: accepted) == [nil, nil, nil] else {
+      throw Violation("an accepted restore pauses a follower again")
+    }
+    try reach("the restore is accepted", if: true)
+  }
+
+  private func restartAll() async throws {
+    await pause(5)
+    for host in hosts { host.kill() }
+    try await startAll()
+  }
+
+  /// Returns what a follower that has accepted the identity concludes from the response of each host.
+  private func breaks(after accepted: SiteIdentity) async throws -> [SiteIdentity.Break?] {
+    var found: [SiteIdentity.Break?] = []
+    for host in hosts.prefix(3) { found.append(accepted.breakOfHistory(in: try await identity(at: host.index))) }
+    return found
+  }
+
+  private func identity(at host: Int) async throws -> SiteIdentity {
+    try await eventually(pauseSeconds: 0.2) {
+      let reply = await client.send("GET", "\(Keys.bucket)?\(SiteRequest.parameter)", [SimulatedClient.s3], to: host)
+      guard reply.status == 200 else { throw Unsettled("a host does not describe its site") }
+      let object = try FlatJSONObject(parsing: reply.body)
+      let time = { (name: String) in object.string(name).flatMap { HTTPDate.milliseconds(iso8601: $0) } }
+      return SiteIdentity(
+        cluster: try required(object.string("cluster")), seenAtMilliseconds: try required(time("now")),
+        restoredAtMilliseconds: time("restored"))
+    }
+  }
+
+  /// An import replaces a value under a temporary keep rule, and ends. Then a client replaces values.
+  fileprivate func keepTemporarily() async throws {
+    let prefix = Self.importedPrefixes[0]
+    let (held, new) = ("\(prefix)held", "\(prefix)new")
+    try await setFollowing(true)
+    try await ask("PUT", "?rules&prefix=\(prefix)&temporary-keep=120s")
+    for _ in 0..<2 {
+      source.write(held)
+      try await importKey(held)
+    }
+    let (replacedAt, oldest) = (driver.seconds, try required(await importedVersions(of: held).last).id)
+    try await reach("the open rule keeps a version", if: importedVersions(of: held).count == 2)
+    try await setFollowing(false)
+    guard try await ask("GET", "?rules").text.contains("\"closed\"") else {
+      throw Violation("a temporary keep rule stays open after its import")
+    }
+    await pause(15)
+    for key in [new, new, held] { try await ask("PUT", key, [1]) }
+    guard try await importedVersions(of: new).count == 1, try await importedVersions(of: held).count <= 2 else {
+      throw Violation("a closed keep rule has taken a new version")
+    }
+    await pause(replacedAt + 110 - driver.seconds)
+    guard try await importedVersions(of: held).last?.id == oldest else {
+      throw Violation("a closed keep rule has released a version early")
+    }
+    let hasEnded = try await comesTrue(withinSeconds: 150, pauseSeconds: 3) {
+      let count = try await importedVersions(of: held).count
+      return try await !ask("GET", "?rules").text.contains("temporary-keep") && count == 1
+    }
+    guard hasEnded else { throw Violation("a closed keep rule, or its version, stays after its time") }
   }
 
   private func expectVersions(
