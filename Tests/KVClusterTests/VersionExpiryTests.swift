@@ -76,6 +76,24 @@ import Testing
     #expect(age(old, .keep(seconds: 30)) == dueSeconds)
   }
 
+  /// The version is replaced at 1,000,000. A rule that was closed long before has no claim to it.
+  @Test(arguments: [(nil, true), (1_000_000, true), (995_000, true), (900_000, false)] as [(Int64?, Bool)])
+  func aTemporaryKeepRuleHoldsWhatWasReplacedWhileItWasOpen(closedAt: Int64?, isHeld: Bool) {
+    let rule = PrefixRule.Effect.temporaryKeep(TemporaryKeep(seconds: 300, closedAtMilliseconds: closedAt))
+    let seconds = isHeld ? 300 : VersionExpiry.ruleRemovalGraceSeconds
+    #expect(age(record(isNull: true), rule) == seconds)
+    #expect(expiry([rule]).possibleDueTimes(of: record()).contains(1000 + seconds + ExpirySchedule.marginSeconds))
+    #expect(age(record(), Self.enabled, Self.lifecycle { $0.oldVersionSeconds = 50 }, rule) == (isHeld ? 300 : 50))
+    #expect(age(record(), Self.enabled, rule) == nil)
+    #expect(VersionExpiry.periodSeconds(of: PrefixRule(prefix: [], rule)) != nil)
+  }
+
+  @Test func aClosedKeepRuleHoldsALoneMarkerForItsTime() {
+    let expiry = expiry([.temporaryKeep(TemporaryKeep(seconds: 100, closedAtMilliseconds: 0))])
+    let times = [99, 100].map { HTTPDate(secondsSince1970: $0 + ExpirySchedule.marginSeconds) }
+    #expect(times.map { expiry.removesLoneMarker(record(isNull: true), at: $0) } == [false, true])
+  }
+
   @Test func theNewestAndTheLockedStay() {
     let old = Self.lifecycle { ($0.oldVersionSeconds, $0.newerVersionCount) = (50, 2) }
     #expect(age(record(), Self.enabled, old, newerCount: 1) == nil)

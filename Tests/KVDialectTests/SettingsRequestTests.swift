@@ -33,4 +33,23 @@ import Testing
     let query = try HTTPQuery(head.target.query)
     #expect(throws: Failure.self) { try SettingsRequest(head, query) }
   }
+
+  /// The characters have one byte, four, several scalars, or need escaping.
+  @Test(arguments: ["x", "😀", "e\u{301}\u{302}\u{303}", "\u{1}"], [0, 1, 50, 5000])
+  func theLargestReportOfAFollowerFitsItsValueAndARequestHead(character: String, remarkLength: Int) throws {
+    let long = String(repeating: character, count: 5000)
+    var (report, details) = (FollowerReport(sinceMilliseconds: 1), FollowerDetails(host: long))
+    details.acceptedSite = SiteIdentity(cluster: long, seenAtMilliseconds: 2, restoredAtMilliseconds: 1)
+    let remark = String(repeating: character, count: remarkLength)
+    details.setRemarks(Array(repeating: remark, count: remarkLength > 50 ? 20 : 1000))
+    (report.completeUpToMilliseconds, report.details) = (1, details)
+    report.setFailure(long)
+    #expect(report.bytes.count <= FollowerReport.bytesMax)
+    #expect(try FollowerReport(report.bytes).details == details)
+    var target: [UInt8] = []
+    SettingsRequest.report(prefix: Array(repeating: 0xFF, count: Key.bytesMax), report).head.target.encode(
+      into: &target)
+    // The rest is for the request line's other words, the host's name and the access key.
+    #expect(target.count + 2048 <= HTTPHeadLimits.headBytesMax)
+  }
 }
