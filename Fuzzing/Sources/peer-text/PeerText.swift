@@ -25,6 +25,10 @@ public func fuzz(_ start: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
 private func checkFollowing(_ bytes: [UInt8]) {
   if let report = try? FollowerReport(bytes) {
     require(report.failure.map { $0.isEmpty || isOneLine($0) } ?? true, "a follower's failure can stand in a line")
+    let texts = report.details.map { [$0.host, $0.acceptedSite?.cluster ?? ""] + $0.remarks } ?? []
+    require(texts.allSatisfy { $0.isEmpty || isOneLine($0) }, "each text of a follower's details can stand in a line")
+    let site = SecondSite(prefix: [], source: "first", sinceMilliseconds: report.sinceMilliseconds, report: report)
+    _ = [site, site].problems(atMilliseconds: Fixture.now.millisecondsSince1970)
   }
   if let request = SlotsRequest(bytes, prefix: []) {
     require(

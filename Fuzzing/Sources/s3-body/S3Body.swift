@@ -136,11 +136,16 @@ private func checkAsAnswer(_ document: XMLElement, _ text: [UInt8]) {
     for version in page.versions {
       _ = (HTTPTarget(s3: version.key), ["If-Match": version.fingerprint.entityTag ?? ""] as HTTPFields)
     }
+    guard let current = page.versions.last(where: { !$0.fingerprint.isMarker }) else { continue }
+    require(page.versions.corrected(byCurrent: current).agrees(withCurrent: current), "a corrected history agrees")
   }
   var settings = BucketSettings(of: "bbb")
   for kind in BucketSettings.Kind.allCases { try? settings.add(kind, text, document) }
   require(settings.losses.allSatisfy(isOneLine), "a loss is told in one line")
   require(settings.settings.values.allSatisfy { read($0.document) != nil }, "a setting can be read again")
+  require(settings.settings.values.flatMap(\.prerequisites).allSatisfy(bucket.contains), "an ID names no other bucket")
+  let upkeep = SettingsUpkeep(source: settings, target: settings, copied: Set(settings.lines()))
+  require(upkeep.changes.isEmpty, "equal settings need no change")
 }
 
 /// What is shown of a lock or of a bucket's versioning means the same.

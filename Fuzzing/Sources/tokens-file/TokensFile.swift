@@ -26,6 +26,7 @@ private func check(_ settings: SharedSettings) {
   require((try? SharedSettings(reading: &reader)) == settings, "written again, they are the same keys and rules")
   for rule in settings.rules { require(isOneLine(rule.text), "a rule is shown in one line") }
   _ = settings.publicGrants()
+  for rule in settings.rules { _ = rule.temporaryKeep?.hasEnded(at: Fixture.now) }
 }
 
 private func check(_ list: TokenList, _ bytes: [UInt8]) {
