@@ -93,6 +93,45 @@ def fill_locks(bucket: str) -> None:
     set_lifecycle(bucket)
 
 
+# What fill_histories writes to each key, oldest first. None is a deletion. The keys in EARLY_KEYS get their first value before versioning.
+HISTORIES: dict[str, list[str | None]] = {
+    **{key: ["old", "new"] for key in ["%41 %", "a", "a b+c", "a/b", "dir-x", "dir.y/z", "dir/x", "folder/x", "early-replaced", "é😀"]},
+    "folder/": [""],
+    "deleted": ["old", None],
+    "returned": ["old", None, "new"],
+    "early": ["only"],
+    "early-deleted": ["old", None],
+}
+EARLY_KEYS = [key for key in HISTORIES if key.startswith("early")]
+
+
+def fill_histories(bucket: str) -> None:
+    """For a store whose listings are no model for `compare`; see check_histories."""
+    old.create_bucket(Bucket=bucket)
+    for key in EARLY_KEYS:
+        put(bucket, key, str(HISTORIES[key][0]))
+    set_versioning(bucket, "Enabled")
+    for key, texts in HISTORIES.items():
+        for text in texts[key in EARLY_KEYS :]:
+            if text is None:
+                delete(bucket, key)
+            else:
+                put(bucket, key, text)
+
+
+def check_histories(bucket: str) -> None:
+    """The cluster has what fill_histories has written, and nothing else."""
+    listing = new.list_object_versions(Bucket=bucket)
+    found: dict[str, list[str | None]] = {}
+    entries = listing["Versions"] + listing.get("DeleteMarkers", [])
+    # In the cluster, a newer version has a lower id. The id `null`, which only the oldest has here, sorts after all others.
+    for entry in sorted(entries, key=lambda entry: (not entry["IsLatest"], entry["VersionId"]), reverse=True):
+        named = {"Bucket": bucket, "Key": entry["Key"], "VersionId": entry["VersionId"]}
+        found.setdefault(entry["Key"], []).append(new.get_object(**named)["Body"].read().decode() if "Size" in entry else None)
+    wrong = {key: found.get(key) for key in found | HISTORIES if found.get(key) != HISTORIES.get(key)}
+    assert not wrong, wrong
+
+
 def set_lifecycle(bucket: str) -> None:
     rule = {"ID": "tmp", "Status": "Enabled", "Filter": {"Prefix": "tmp/"}, "Expiration": {"Days": 7}}
     old.put_bucket_lifecycle_configuration(Bucket=bucket, LifecycleConfiguration={"Rules": [rule]})
@@ -108,6 +147,12 @@ def put(bucket: str, key: str, text: str) -> None:
 
 def delete(bucket: str, key: str) -> None:
     old.delete_object(Bucket=bucket, Key=key)
+
+
+def create_encrypted(bucket: str) -> None:
+    old.create_bucket(Bucket=bucket)
+    rule = {"ApplyServerSideEncryptionByDefault": {"SSEAlgorithm": "AES256"}}
+    old.put_bucket_encryption(Bucket=bucket, ServerSideEncryptionConfiguration={"Rules": [rule]})
 
 
 def amend(bucket: str) -> None:
@@ -138,6 +183,8 @@ def contents(s3: Any, bucket: str) -> list[dict[str, Any]]:
         for page in s3.get_paginator("list_objects_v2").paginate(Bucket=bucket)
         for entry in page.get("Contents", [])
     ]
+    # SeaweedFS lists in the order of its directories.
+    found.sort(key=lambda entry: entry["Key"])
     if "Status" not in old.get_bucket_versioning(Bucket=bucket):
         return [entry | {"details": details(s3, bucket, entry)} for entry in found]
     pages = list(s3.get_paginator("list_object_versions").paginate(Bucket=bucket))
@@ -170,5 +217,8 @@ def compare(bucket: str) -> None:
         assert one == other, f"{call}:\n{one}\n{other}"
 
 
-COMMANDS = [fill, fill_many, fill_versions, fill_locks, set_lifecycle, set_cors, set_versioning, put, delete, amend, compare]
+COMMANDS = [
+    fill, fill_many, fill_versions, fill_locks, fill_histories, check_histories, create_encrypted, set_lifecycle, set_cors, set_versioning,
+    put, delete, amend, compare,
+]  # fmt: skip
 {command.__name__: command for command in COMMANDS}[sys.argv[2]](*sys.argv[3:])

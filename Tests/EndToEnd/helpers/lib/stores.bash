@@ -42,6 +42,25 @@ run_garage() {
   eventually 120 curl --silent --output /dev/null "$SOURCE"
 }
 
+# run_seaweedfs: it puts sockets with fixed names into /tmp, so it runs in a mount namespace where /tmp is the directory `seaweedfs`.
+# The program is mounted into that directory, because its own path may be below /tmp too.
+run_seaweedfs() {
+  if ! unshare --mount true; then skip 'SeaweedFS needs a mount namespace'; fi
+  fetched_client seaweedfs
+  write_old_key
+  mkdir -p seaweedfs/data
+  touch seaweedfs/weed
+  jq -n --arg key "$OLD_KEY" --arg secret "$OLD_SECRET" \
+    '{identities: [{name: "old", actions: ["Admin"], credentials: [{accessKey: $key, secretKey: $secret}]}]}' >seaweedfs/keys.json
+  # shellcheck disable=SC2016 # Expanded by the shell in the namespace.
+  env -u AWS_ACCESS_KEY_ID -u AWS_SECRET_ACCESS_KEY TMPDIR=/tmp HOME=/tmp setpriv --pdeathsig KILL unshare --mount \
+    sh -c 'mount --bind "$0" seaweedfs/weed && mount --rbind seaweedfs /tmp && cd /tmp && exec ./weed "$@"' "$client" \
+    server -ip=127.0.0.5 -ip.bind=127.0.0.5 -dir=/tmp/data -master.peers=none -master.telemetry=false -master.volumeSizeLimitMB=64 \
+    -volume.max=100 -s3 "-s3.port=${SOURCE##*:}" -s3.port.iceberg=0 -s3.config=/tmp/keys.json >>seaweedfs.log 2>&1 3>&- &
+  store=$!
+  eventually 120 curl --silent --output /dev/null "$SOURCE"
+}
+
 # run_other_kvnode [SETTING...]: a single host, which asks for no key.
 run_other_kvnode() {
   write_old_key
