@@ -1,5 +1,6 @@
-import KVCore
 import Testing
+
+@testable import KVCore
 
 /// A release that cannot read a rule drops all access keys and rules. docs/internals/formats.md says how to add a stored form.
 @Suite struct StoredFormsTests {
@@ -22,5 +23,21 @@ import Testing
       return true
     }
     #expect(known == Array(Self.kindsOfEveryFormat))
+  }
+
+  @Test func aTemporaryKeepRuleIsStoredWhereEarlierReleasesPassItOn() throws {
+    var settings = SharedSettings()
+    settings.set(.keep(seconds: 60), for: Array("a/".utf8))
+    settings.set(.temporaryKeep(TemporaryKeep(seconds: 90, closedAtMilliseconds: 5)), for: Array("b/".utf8))
+    settings.set(.quota(bytes: 1 << 30), for: Array("c/".utf8))
+    var writer = ByteWriter()
+    settings.write(to: &writer)
+    var reader = ByteReader(writer.bytes)
+    #expect(try SharedSettings(reading: &reader) == settings)
+
+    // The list of rules follows the text of the access keys.
+    reader = ByteReader(writer.bytes)
+    _ = try reader.bytes(max: 0)
+    #expect(try reader.list(max: 3, PrefixRule.init(reading:)).map(\.kind) == [.keep, .quota])
   }
 }

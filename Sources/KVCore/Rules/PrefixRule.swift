@@ -56,13 +56,17 @@ extension PrefixRule {
   }
 
   init(reading reader: inout ByteReader) throws(ByteReader.Malformed) {
+    try self.init(reading: &reader, ofKinds: Kind.allCases)
+  }
+
+  init(reading reader: inout ByteReader, ofKinds kinds: [Kind]) throws(ByteReader.Malformed) {
     prefix = try reader.bytes(max: Key.bytesMax)
     guard !prefix.isEmpty, !Key.isReserved(prefix) else {
       throw ByteReader.Malformed("a rule for all keys, or for those of the nodes")
     }
     name = try reader.optional { reader throws(ByteReader.Malformed) in try reader.word() }
     let code = try reader.byte()
-    guard let kind = Kind.allCases.first(where: { $0.definition.codes.contains(code) }) else {
+    guard let kind = kinds.first(where: { $0.definition.codes.contains(code) }) else {
       throw ByteReader.Malformed("a rule of kind \(code)")
     }
     effect = try kind.definition.init(reading: &reader, code: code).effect

@@ -10,6 +10,10 @@ extension SharedSettings {
   private static let pausedName = "/paused"
   private static let restoredName = "/restored"
   private static let historyName = "/history"
+  /// Temporary keep rules are stored there too, each with its position among the rules. A host that goes back to a
+  /// release without them then keeps its access keys and its other rules.
+  private static let temporaryKeepsName = "/temporary-keep"
+  private static let listedKinds = PrefixRule.Kind.allCases.filter { $0 != .temporaryKeep }
 
   /// The number of bytes that the rules and policies occupy in the record.
   var rulesByteCount: Int {
@@ -29,12 +33,20 @@ extension SharedSettings {
     if isExpiryPaused { texts[Self.pausedName] = [] }
     texts[Self.restoredName] = restoredAtMilliseconds.map(BigEndian.bytes)
     if history != SettingsHistory() { texts[Self.historyName] = history.bytes }
+    let temporary = rules.enumerated().filter { $1.kind == .temporaryKeep }
+    guard !temporary.isEmpty else { return texts }
+    var writer = ByteWriter()
+    writer.write(temporary) { writer, entry in
+      writer.write(UInt32(entry.offset))
+      entry.element.write(to: &writer)
+    }
+    texts[Self.temporaryKeepsName] = writer.bytes
     return texts
   }
 
   package func write(to writer: inout ByteWriter) {
     writer.write(tokens.tokens.map { "\($0.line)\n" }.joined())
-    writer.write(rules) { $1.write(to: &$0) }
+    writer.write(rules.filter { $0.kind != .temporaryKeep }) { $1.write(to: &$0) }
     writer.write(namedTexts.sorted { $0.key < $1.key }) { writer, policy in
       writer.write(policy.key)
       writer.write(policy.value)
@@ -46,13 +58,16 @@ extension SharedSettings {
     let tokens = try translatingError({ ByteReader.Malformed("\($0)") }) { () throws(ConfigurationError) in
       try TokenList(parsing: lines, named: "tokens")
     }
-    let rules = try reader.list(max: Self.rulesMax, PrefixRule.init(reading:))
+    var rules = try reader.list(max: Self.rulesMax) { reader throws(ByteReader.Malformed) in
+      try PrefixRule(reading: &reader, ofKinds: Self.listedKinds)
+    }
     let policies = try reader.list(max: Self.rulesMax) { reader throws(ByteReader.Malformed) in
       (try reader.text(max: Key.bytesMax), try reader.bytes(max: Self.textBytesMax))
     }
     var texts = Dictionary(policies) { first, _ in first }
     let released = try Self.prefixes(texts.removeValue(forKey: Self.releasedName), max: Self.releasedPrefixesMax.count)
     let pending = try Self.prefixes(texts.removeValue(forKey: Self.pendingName), max: Self.rulesMax)
+    try Self.insertTemporaryKeeps(texts.removeValue(forKey: Self.temporaryKeepsName), into: &rules)
     let isPaused = texts.removeValue(forKey: Self.pausedName) != nil
     var restored = texts.removeValue(forKey: Self.restoredName).map(ByteReader.init)
     let recorded = texts.removeValue(forKey: Self.historyName)
@@ -61,6 +76,18 @@ extension SharedSettings {
     history = recorded.flatMap { try? SettingsHistory($0) } ?? SettingsHistory()
     (isExpiryPaused, releasedPrefixes, pendingPrefixes) = (isPaused, released, pending)
     restoredAtMilliseconds = try restored?.milliseconds()
+  }
+
+  private static func insertTemporaryKeeps(_ bytes: [UInt8]?, into rules: inout [PrefixRule])
+    throws(ByteReader.Malformed)
+  {
+    guard var reader = bytes.map(ByteReader.init) else { return }
+    let entries = try reader.list(max: rulesMax) { reader throws(ByteReader.Malformed) in
+      (Int(try reader.integer32()), try PrefixRule(reading: &reader, ofKinds: [.temporaryKeep]))
+    }
+    try reader.end()
+    // An earlier release may have removed rules since the positions were recorded.
+    for (position, rule) in entries { rules.insert(rule, at: min(position, rules.count)) }
   }
 
   private static func prefixes(_ bytes: [UInt8]?, max: Int) throws(ByteReader.Malformed) -> [[UInt8]] {
