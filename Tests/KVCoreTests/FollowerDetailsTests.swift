@@ -17,6 +17,14 @@ import Testing
     #expect(Self.accepted.breakOfHistory(in: present) == wanted)
   }
 
+  @Test func aSingleHostThatFoundsAClusterContinuesItsHistory() {
+    var present = SiteIdentity(cluster: "founded", seenAtMilliseconds: 200, restoredAtMilliseconds: nil)
+    present.store = "one"
+    #expect(Self.accepted.breakOfHistory(in: present) == nil)
+    present.store = "two"
+    #expect(Self.accepted.breakOfHistory(in: present) == .otherCluster)
+  }
+
   @Test func aStoreWithoutAnIdentityIsAnotherCluster() {
     #expect(Self.accepted.breakOfHistory(in: nil) == .otherCluster)
   }

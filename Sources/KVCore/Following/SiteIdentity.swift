@@ -26,6 +26,9 @@ package struct SiteIdentity: Equatable, Sendable {
   package let seenAtMilliseconds: Int64
   /// When the site was last restored from a backup; nil if it never was.
   package let restoredAtMilliseconds: Int64?
+  /// The identifier of the responding host's store, which a single host gives as its `cluster` until it founds one. It
+  /// is not stored.
+  package var store: String?
 
   package init(cluster: String, seenAtMilliseconds: Int64, restoredAtMilliseconds: Int64?) {
     self.cluster = PrintableText.sanitize(cluster.utf8.prefix(Self.clusterBytesMax).filter(HTTPByte.isVisible))
@@ -35,7 +38,7 @@ package struct SiteIdentity: Equatable, Sendable {
   /// Returns how the site that now responds differs from this accepted one; nil if it continues it. `present` is nil
   /// for a store that gives no identity.
   package func breakOfHistory(in present: SiteIdentity?) -> Break? {
-    guard let present, present.cluster == cluster else { return .otherCluster }
+    guard let present, present.cluster == cluster || present.store == cluster else { return .otherCluster }
     // The hosts of one cluster are restored at slightly different times, all before the identity was accepted.
     guard let time = present.restoredAtMilliseconds, time != restoredAtMilliseconds, time > seenAtMilliseconds
     else { return nil }

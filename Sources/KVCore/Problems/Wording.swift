@@ -185,13 +185,13 @@ package struct Wording: Equatable, Sendable {
     .followerPaused: Wording(
       .warning, .copies, "has paused, as the first site was restored or is another cluster",
       "have paused, as the first site was restored or is another cluster",
-      advice: "To go back in time with the first site, repeat kvctl follow with --accept-restore."),
+      advice: "To go back in time with the first site, start the follower again with --accept-restore."),
     .followerSkipping: Wording(
       .warning, .copies, "lacks keys that cannot be copied", "lack keys that cannot be copied",
-      advice: "Replace or delete them at the first site, or repeat kvctl follow with --accept-missing."),
+      advice: "Replace or delete them at the first site, or start the follower again with --accept-missing."),
     .followerDiffers: Wording(
       .note, .access, "has other bucket settings than the first site", "have other bucket settings than the first site",
-      advice: "kvctl status lists the differences. Set or remove those rules at either site."),
+      advice: "Set or remove the rules that differ, at either site."),
     .sizeUncounted: Wording(
       .warning, .space, "cannot count all of a prefix, so writes may exceed its quota",
       advice: "Bring back the hosts and disks that are down. After a start or a new quota, wait for the count."),

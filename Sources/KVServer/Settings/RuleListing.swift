@@ -35,6 +35,7 @@ struct RuleListing: Sendable {
     var object = JSONObject()
     let store = record.values.local.store.dataDirectory.identifier
     object.add("cluster", cluster.topology.layout?.cluster.description ?? "\(store)")
+    object.add("store", "\(store)")
     object.add("now", HTTPDate.timestamp(milliseconds: Instant.wallMilliseconds))
     if let time = record.exchange.copy.restoredAtMilliseconds {
       object.add("restored", HTTPDate.timestamp(milliseconds: time))

@@ -27,8 +27,10 @@ struct ApplicationCheck: Sendable {
         try await context.source.retries.run { () async throws(CommandError) in try await check(version, connections) }
         report.add(.unchanged)
       } catch {
-        guard error.status == .unreachable else { throw error }
-        report.end(with: error)
+        if error.status == .unreachable { return report.end(with: error) }
+        guard error.cause == .readingDenied else { throw error }
+        // An import needs no permission to read, so this is no failure.
+        if report.stop() { report.warn("\(context.name): not checked through S3, as the access key may not read here") }
       }
     }
     let counts = report.counts

@@ -84,9 +84,11 @@ final class Follower {
     if !exchange(&hasBegun, with: true) { skippedKeys.assumeAtLeast(rule.skippedKeyCount) }
     reporter.selectRule(since, of: context.prefix, context.nodes, isHolding: isHolding)
     completeUpTo = [completeUpTo, rule.completeUpTo].compactMap(\.self).max()
+    // The checklist names the buckets that have no follower.
+    let hasOtherFollowers = Set(rules.followed.keys) != context.rules.map { Set($0.followed.keys) }
     (context.rules, context.policy) = (rules, try policy(by: rules, isHolding: isHolding))
     publishDetails()
-    try await checkSource(isRefreshed: isRefreshed)
+    try await checkSource(isRefreshed: isRefreshed || hasOtherFollowers)
     // Use the earlier of this host's clock and the cluster's.
     backgroundCopies.beginPass(at: min(start, rules.now))
     let (tally, groupCount) = try await runPass()
@@ -140,10 +142,10 @@ final class Follower {
       try await context.source.probe(
         at: HTTPTarget(s3: Array(bucket.utf8), ["versioning": []]), connections, subject: "BUCKET \(bucket)")
       let site = try await impatient.describeSource(.all, connections)
-      try adoptIfNoSiteIsAccepted(site?.identity)
-      if let accepted = context.acceptedSite { try context.checkContinues(accepted, in: site?.identity) }
       let followed = Set(context.rules?.followed.keys.map(\.self) ?? [])
       checklist = await TakeOverChecklist(context, site, followed: followed, connections).lines
+      try recordIdentityIfNew(site?.identity)
+      if let accepted = context.acceptedSite { try context.checkContinues(accepted, in: site?.identity) }
     } else {
       if let accepted = context.acceptedSite { try await impatient.checkSourceContinues(accepted, connections) }
       guard try await settings.hasPolicyChanged(impatient, connections) else { return }
@@ -153,14 +155,17 @@ final class Follower {
     publishDetails()
   }
 
-  /// Records the source's identity for a follower that was set up while either site ran an earlier release. A restore
-  /// after the last complete pass still counts as one.
-  private func adoptIfNoSiteIsAccepted(_ identity: SiteIdentity?) throws(CommandError) {
-    guard context.acceptedSite == nil, let identity else { return }
+  /// Records the source's identity for a follower that was set up while either site ran an earlier release, or whose
+  /// source was a single host that has since founded a cluster. A restore after the last complete pass still counts.
+  private func recordIdentityIfNew(_ identity: SiteIdentity?) throws(CommandError) {
+    guard let identity, identity.cluster != context.acceptedSite?.cluster,
+      context.acceptedSite?.breakOfHistory(in: identity) == nil
+    else { return }
     let adopted = SiteIdentity(
       cluster: identity.cluster,
-      seenAtMilliseconds: min(identity.seenAtMilliseconds, completeUpTo?.milliseconds ?? .max),
-      restoredAtMilliseconds: nil)
+      seenAtMilliseconds: context.acceptedSite?.seenAtMilliseconds
+        ?? min(identity.seenAtMilliseconds, completeUpTo?.milliseconds ?? .max),
+      restoredAtMilliseconds: context.acceptedSite?.restoredAtMilliseconds)
     try directory.writeAcceptedSite(adopted)
     context.acceptedSite = adopted
   }

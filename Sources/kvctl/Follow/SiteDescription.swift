@@ -15,8 +15,9 @@ struct SiteDescription: Sendable {
   /// Returns nil if the text is no such response. A store that does not know the request lists the bucket instead.
   init?(parsing text: [UInt8]) {
     guard let answer = try? SettingsResponse(parsing: text), case let fields = answer.siteFields,
-      let identity = SiteIdentity(cluster: fields["cluster"], seenAt: fields["now"], restoredAt: fields["restored"])
+      var identity = SiteIdentity(cluster: fields["cluster"], seenAt: fields["now"], restoredAt: fields["restored"])
     else { return nil }
+    identity.store = fields["store"]
     (self.identity, rules) = (identity, .parse(answer, now: Moment(milliseconds: identity.seenAtMilliseconds)))
     (accessKeyNames, topLevelNames) = (answer.siteLists["access_keys"], answer.siteLists["top_level"])
   }

@@ -97,7 +97,7 @@ struct SettingsResponse {
       case "unreached": unreached = try reader.readElements(Self.printableValue)
       case "expiry": isExpiryPaused = try reader.readString() == "paused"
       case "time": self.date = try reader.readString("a time") { HTTPDate(timestamp: $0) }
-      case "cluster", "now", "restored": siteFields[name] = try Self.printableValue(&reader)
+      case "cluster", "store", "now", "restored": siteFields[name] = try Self.printableValue(&reader)
       case "access_keys", "top_level": siteLists[name] = try reader.readElements(Self.printableValue)
       default: try reader.skipValue()
       }
