@@ -12,7 +12,7 @@ async function refreshAccess() {
   const cell = (label, ...content) => element("td", { "data-label": label }, content);
   const { tokens = [], unreached = [] } = keys;
   byID("new-key").hidden = keys.error !== undefined;
-  fillTable("key", tokens.map((key) => element("tr", {}, element("th", { scope: "row" }, key.name, key.s3 && element("small", {}, " S3")),
+  fillTable("key", tokens.map((key) => element("tr", {}, rowHeading(key.name, key.s3 && element("small", {}, " S3")),
     cell("Allows", element("bdi", {}, key.allow), key.until && element("small", {}, `until ${key.until}`)),
     cell("Made", key.made ? dateText(key.made) : "–", key.made_by && element("small", {}, `by ${key.made_by}`)),
     cell("Last used", key.used ? dateText(key.used) : "never"),
@@ -20,7 +20,7 @@ async function refreshAccess() {
       : button("Revoke…", () => revokeKey(key), { class: "dangerous", "aria-label": `Revoke ${key.name}` })))));
   byID("key-count").textContent = keys.error ? `The access keys cannot be listed: ${keys.error.message}`
     : `${counted(tokens.length, "access key")}.${unreached.length > 0 ? ` No answer from ${listText(unreached)}, so a last use may be missing.` : ""}`;
-  fillTable("change", (history.changes ?? []).map((change) => element("tr", {}, element("th", { scope: "row" }, element("bdi", {}, printable(change.what))),
+  fillTable("change", (history.changes ?? []).map((change) => element("tr", {}, rowHeading(element("bdi", {}, printable(change.what))),
     cell("Before", element("bdi", {}, printable(change.before))), cell("After", element("bdi", {}, printable(change.after))),
     cell("By", change.token ?? "–", change.client && element("small", {}, change.client)), cell("Time", dateText(change.time, "2-digit")))));
   byID("change-count").textContent = history.error ? `The history cannot be shown: ${history.error.message}`

@@ -27,7 +27,7 @@ async function createBucket() {
 
 async function deleteBucket(prefix, rules) {
   const name = prefix.slice(0, -1);
-  const lines = rules.filter((rule) => covers(prefix, rule.prefix) && !["keep", "size"].includes(rule.kind)).map(({ text }) => `This rule ends: ${printable(text)}.`);
+  const lines = rules.filter((rule) => covers(prefix, rule.prefix) && !["keep", "temporary-keep", "size"].includes(rule.kind)).map(({ text }) => `This rule ends: ${printable(text)}.`);
   if (!(await question(`Delete the bucket ${name}?`, lines, "It must be empty: no value is deleted.", "Delete"))) return;
   await administer(`${name} is deleted`, "The bucket was not deleted", () => askS3(`/${name}`, "DELETE"));
 }
@@ -93,7 +93,7 @@ function ruleRow(prefix, isBucket, rules) {
     return items.length > 0 ? element("td", { "data-label": label }, element("ul", { class: "rules" }, items))
       : element("td", { class: "quiet unknown" }, "–");
   };
-  return element("tr", {}, element("th", { scope: "row" }, placeLink({ prefix }, name)),
+  return element("tr", {}, rowHeading(placeLink({ prefix }, name)),
     isBucket && element("td", { "data-label": "Size", id: `size-${prefix}`, class: "size" }, "…"),
     cell("Public", "public", "not-public"), cell("Expiry", "expiry"), cell("Origins", "origins"), cell("Versions", "keep", "versioning"), cell("Quota", "size"),
     element("td", { class: "actions" }, may("manage", prefix) && button("Rules…", () => editRules(prefix, isBucket), { "aria-label": `Rules for ${name}` }), " ",

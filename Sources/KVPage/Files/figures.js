@@ -31,7 +31,7 @@ function secondSiteFigures(nodes) {
   const [node] = nodes.filter(({ follows }) => follows).toSorted((one, other) => (other.complete_up_to ?? "").localeCompare(one.complete_up_to ?? ""));
   if (!node) return [];
   const time = node.complete_up_to && new Date(node.complete_up_to).toLocaleString();
-  const skipped = node.follow_skipped ? `, except for ${node.follow_skipped} ${node.follow_skipped === 1 ? "key" : "keys"}` : "";
+  const skipped = node.follow_skipped ? `, except for ${counted(node.follow_skipped, "key")}` : "";
   const hosts = node.followers ? `; follower on ${node.followers}` : "";
   return [figure("Second site", time ? `complete up to ${time}${skipped}` : "not complete yet", printable(node.follows + hosts))];
 }

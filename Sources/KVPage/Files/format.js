@@ -1,15 +1,19 @@
 "use strict";
 // How things are written and put into the document. Text only ever becomes text: nothing here makes HTML of it.
 
+const isAbsent = (value) => value === undefined || value === null;
+
+const shownChildren = (children) => children.flat(Infinity).filter((child) => !isAbsent(child) && child !== false);
+
 /** An element with attributes, listeners (`onclick`), and children that are elements, text or nothing. */
 function element(name, attributes = {}, ...children) {
   const node = document.createElement(name);
   for (const [key, value] of Object.entries(attributes)) {
-    if (value === undefined || value === null || value === false) continue;
+    if (isAbsent(value) || value === false) continue;
     if (key.startsWith("on")) node.addEventListener(key.slice(2), value);
     else node.setAttribute(key, value === true ? "" : value);
   }
-  node.append(...children.flat(Infinity).filter((child) => child !== undefined && child !== null && child !== false));
+  node.append(...shownChildren(children));
   return node;
 }
 
@@ -17,19 +21,21 @@ const button = (text, onclick, attributes) => element("button", { type: "button"
 
 const remark = (text) => element("p", { class: "quiet" }, text);
 
+const rowHeading = (...children) => element("th", { scope: "row" }, ...children);
+
 const byID = (id) => document.getElementById(id);
 
 /** Shows children in an element, in place of what it has. What has the focus there keeps it, if it is still there, or a link alike. */
 function fill(node, ...children) {
   const { id, href } = node.contains(document.activeElement) ? document.activeElement : {};
-  node.replaceChildren(...children.flat(Infinity).filter((child) => child !== undefined && child !== null && child !== false));
+  node.replaceChildren(...shownChildren(children));
   const next = id ? byID(id) : href && Array.from(node.querySelectorAll("a")).find((link) => link.href === href);
   next?.focus({ preventScroll: true });
 }
 
 /** `1.5 MiB`, with three digits at most. */
 function bytesText(count) {
-  if (count === undefined || count === null) return "–";
+  if (isAbsent(count)) return "–";
   const units = ["bytes", "KiB", "MiB", "GiB", "TiB", "PiB"];
   let unit = 0;
   while (count >= 1024 && unit < units.length - 1) {
@@ -55,7 +61,7 @@ function spanText(seconds) {
 
 /** `820 µs`, `3.2 ms`, `1.4 s`. */
 function durationText(microseconds) {
-  if (microseconds === null || microseconds === undefined) return "–";
+  if (isAbsent(microseconds)) return "–";
   if (microseconds < 1000) return `${Math.round(microseconds)} µs`;
   if (microseconds < 1e6) return `${(microseconds / 1000).toPrecision(microseconds < 1e5 ? 2 : 3)} ms`;
   return `${(microseconds / 1e6).toPrecision(2)} s`;

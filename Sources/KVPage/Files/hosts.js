@@ -74,7 +74,7 @@ function diskRows(node, nodes, isMeant) {
     const drive = [disk.path, disk.device, disk.serial && `serial number ${disk.serial}`].filter(Boolean).join(", ");
     const sync = disk.total ? `a sync takes ${(disk.sync_us / 1000).toFixed(1)} ms, ` : "";
     return element("tr", { class: "disk" },
-      element("th", { scope: "row" }, `disk ${disk.disk}`),
+      rowHeading(`disk ${disk.disk}`),
       hostCell("State", element("span", { class: `state ${kind}` }, printable(disk.state.replace("_", " ")))),
       hostCell("Space", disk.total ? [meter(1 - disk.free / disk.total),
         element("small", {}, `${bytesText(disk.free)} free of ${bytesText(disk.total)}`)] : "–"),
@@ -89,7 +89,7 @@ function hostRow(node, layout, isMeant) {
   const diskCount = disksOf(node).length;
   const used = told ? told.total - told.free : 0;
   return element("tr", { id: `host-${node.node}`, class: [node.error && "absent", isMeant && "open"].filter(Boolean).join(" ") || undefined },
-    element("th", { scope: "row" }, hostLink(node.node),
+    rowHeading(hostLink(node.node),
       diskCount > 0 && element("small", {}, element("a", { href: `#host-${node.node}` }, counted(diskCount, "disk")))),
     hostCell("State", element("span", { class: `state ${kind}` }, state),
       node.error && element("small", {}, told ? `last answer ${spanText((Date.now() - told.toldAt) / 1000)} ago` : "", " ",

@@ -113,6 +113,6 @@ function confirmDeletion(entries) {
   const size = bytesText(entries.reduce((sum, entry) => sum + entry.size, 0));
   const title = entries.length === 1 ? "Delete this value?" : `Delete ${countText(entries.length)} values?`;
   const others = entries.length > 10 ? `and ${countText(entries.length - 10)} more. ` : "";
-  const isKept = entries.every(({ key }) => rulesCovering(key).some((rule) => isAboutVersions(rule) && rule.state !== "suspended"));
+  const isKept = entries.every(({ key }) => rulesCovering(key).some((rule) => isAboutVersions(rule) && rule.state !== "suspended" && !rule.closed));
   return question(title, entries.slice(0, 10).map((entry) => keyText(entry.key)), `${others}${size}${entries.length > 1 ? " in all" : ""}. ${isKept ? "A rule keeps old versions." : "This cannot be undone."}`, "Delete");
 }

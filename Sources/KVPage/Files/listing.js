@@ -69,7 +69,7 @@ function followScroll() {
     || (listing.last < listing.rows.length && bottom > listing.last - rowsBeyond / 3);
   if (isNear) showRows();
   if (values.next && !values.loading && !values.error && !values.search && bottom > listing.rows.length - rowsBeyond) {
-    loadMore(values.entries.length + values.folders.length + keysPerRequest);
+    loadMore(loadedCount() + keysPerRequest);
   }
 }
 
@@ -84,7 +84,7 @@ function rowElement(row, index) {
   return element("tr", { "data-row": index, "data-key": isFolder ? undefined : id, "aria-rowindex": index + 2,
     class: [isFolder && "folder", id === details.key && "open"].filter(Boolean).join(" ") || undefined },
   element("td", { class: "tick" }, tick(row, index, name, tabindex)),
-  element("th", { scope: "row" }, link, isFolder && publicMark(id), row.undecided && undecidedMark(), row.damaged && damagedMark()),
+  rowHeading(link, isFolder && publicMark(id), row.undecided && undecidedMark(), row.damaged && damagedMark()),
   isFolder ? [element("td"), element("td"), element("td", { "data-label": "Type" }, "folder")] : valueCells(row));
 }
 
@@ -139,7 +139,7 @@ function showChosen() {
 /** Says how many entries there are, and if there are none, why. */
 function showCounts() {
   const { error, next, loading } = values;
-  const count = values.search ? listing.rows.length : values.entries.length + values.folders.length;
+  const count = values.search ? listing.rows.length : loadedCount();
   byID("listing-error").hidden = !error;
   if (error) {
     fill(byID("listing-error"), element("p", {}, `The values cannot be listed: ${error.message}`),

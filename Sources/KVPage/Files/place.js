@@ -60,7 +60,7 @@ function notePlace() {
 /** Remembers how far the view is scrolled, and how much was listed by then. */
 function noteScroll() {
   clearTimeout(noteScroll.timer);
-  history.replaceState({ ...history.state, scroll: scrollY, count: values.entries.length + values.folders.length }, "");
+  history.replaceState({ ...history.state, scroll: scrollY, count: loadedCount() }, "");
 }
 
 /** Goes to a link's place without loading the page anew, unless it is to open elsewhere. */

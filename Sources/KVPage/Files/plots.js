@@ -134,7 +134,7 @@ function historyTable(history) {
       return known.length ? known.reduce((sum, figure) => sum + figure, 0) / known.length : null;
     };
     const age = (history.ok.length - end) * history.step_seconds;
-    rows.push(element("tr", {}, element("th", { scope: "row" }, age ? `until ${spanText(age)} ago` : "until now"),
+    rows.push(element("tr", {}, rowHeading(age ? `until ${spanText(age)} ago` : "until now"),
       columns.map((column) => element("td", {}, column.unit(mean(column.figures) ?? (column.unit === durationText ? null : 0))))));
   }
   return [element("caption", {}, "Means of five minutes each"),

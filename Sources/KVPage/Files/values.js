@@ -47,7 +47,9 @@ async function loadValues(count = 1) {
 }
 
 /** Lists the same again, as far as before. */
-const refreshValues = () => values.isListed && loadValues(values.entries.length + values.folders.length || 1);
+const loadedCount = () => values.entries.length + values.folders.length;
+
+const refreshValues = () => values.isListed && loadValues(loadedCount() || 1);
 
 /** Lists further keys until there are so many entries. */
 async function loadMore(count, isQuiet = false) {
@@ -55,7 +57,6 @@ async function loadMore(count, isQuiet = false) {
   const loading = new AbortController();
   values.loading = loading;
   byID("listing").setAttribute("aria-busy", "true");
-  const loadedCount = () => values.entries.length + values.folders.length;
   try {
     do {
       const limit = Math.min(Math.max(count - loadedCount(), keysPerRequest), keysPerRequestOfAll);

@@ -6,7 +6,7 @@ const versionPagesMax = 50;
 /** A pass opens no old version, so with a token it has to fit into the browser's memory. */
 const versionBytesMax = 256 << 20;
 
-const isAboutVersions = ({ kind }) => kind === "keep" || kind === "versioning";
+const isAboutVersions = ({ kind }) => ["keep", "temporary-keep", "versioning"].includes(kind);
 
 /** The versions and folders that `wanted` picks from each page, until there are more than so many. */
 async function listVersions(path, countMax, wanted, signal) {
