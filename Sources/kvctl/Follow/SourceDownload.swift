@@ -86,7 +86,9 @@ final class SourceDownload {
       let reply = try await source.finish(answer, to: method, over: connection, connections)
       // A value that was replaced by a shorter one no longer has the range.
       if answer.status == 404 || answer.status == 416 { return nil }
-      throw source.refusal(in: reply, version.subject) ?? source.failure(reply, version.subject)
+      // The source has served the start of the version, so a refused range does not show that it can never be read.
+      let refusal = offset == 0 ? source.refusal(in: reply, version.subject) : nil
+      throw refusal ?? source.failure(reply, version.subject)
     }
     if wanted == .latest, fields.isEmpty, let latest = version.replaced(by: answer.fields) { version = latest }
     guard version.isDescribed(by: answer.fields, needsTag: offset > 0) else { return nil }

@@ -303,6 +303,17 @@ EOF
   for key in 500 501 503 dropped idle stalled; do has_history "failing/$key" 'old new'; done
 }
 
+@test "a refused range fails the key, but does not skip a version that can be read from its start" {
+  stock rangeless versioned <<EOF
+key 0123456 times=200000 cut no-ranges
+key new
+EOF
+  run ! follow rangeless/ --accept-missing
+  assert_matches '1 key failed' "$output"
+  run -0 follow rangeless/
+  is_complete rangeless
+}
+
 @test "objects without an ETag are copied and counted as unproved, and only their broken downloads start over" {
   stock untagged <<EOF
 answer bytes sent-tag=

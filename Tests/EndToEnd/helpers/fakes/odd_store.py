@@ -21,6 +21,7 @@ Each further line is a version, oldest first: its percent-encoded key, its bytes
     refuse=STATUS:CODE  the error that its GET and HEAD get. As at AWS, HEAD succeeds for an archived version
     stall, hang-up      its GET gets no answer, or the connection is closed
     cut                 the first GET of its bytes breaks off in the middle
+    no-ranges           a GET with Range is refused as an invalid argument
     listed-tag=TAG      its ETag in listings, which may be empty
     sent-tag=TAG        its ETag in answers, which may be empty
     gzip=HOW            it is stored compressed, and sent decompressed: `always`, or unless the request accepts gzip. In that case HOW says
@@ -195,6 +196,8 @@ class Store(BaseHTTPRequestHandler):
                 # This returns when the client gives up.
                 self.rfile.read()
             return None
+        if "no-ranges" in version.options and "Range" in self.headers:
+            return self.refuse(400, "InvalidArgument")
         compared = current if "matches-current" in bucket.options else version
         if self.headers.get("If-Match") not in (None, compared.tag("sent")):
             return self.refuse(412, "PreconditionFailed")
