@@ -81,6 +81,13 @@ package final class SlotDigestCache: Sendable {
     }
   }
 
+  /// Records that neither cluster has a key of the prefix in a group, as listings after these digests have shown.
+  package func noteEmpty(group: Int, source: SlotsResponse, target: SlotsResponse, atMilliseconds now: Int64) {
+    let pair = DigestPair(source: source.groupDigests[group], target: target.groupDigests[group])
+    let dueSeconds = UInt32(clamping: now / 1000 + Self.lifetimeSeconds)
+    state.withLock { $0.groups[group] = pair.map { ($0, dueSeconds) } }
+  }
+
   /// Returns the places of the slots that need a visit, given both clusters' digests of the group's slots. If there are
   /// none, records the group's digests.
   func slotPositionsToCompare(of group: Int, source: SlotsResponse, target: SlotsResponse, atMilliseconds now: Int64)

@@ -178,7 +178,7 @@ final class Follower {
   }
 
   /// Runs a pass, and throws unless it has copied, named or handed to a background copy everything that the source had
-  /// at the start. `groupCount` is the number of visited groups; nil if the source provides no digests.
+  /// at the start. `groupCount` is the number of changed groups; nil if the source provides no digests.
   private func runPass() async throws(CommandError) -> (tally: ImportTally, groupCount: Int?) {
     let digests = try await impatient.source.slots(
       SlotsRequest(prefix: context.prefix), of: context.listing, connections)

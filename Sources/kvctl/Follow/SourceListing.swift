@@ -20,6 +20,8 @@ final class SourceListing {
     (self.request, self.source, self.connections) = (request, source, connections)
   }
 
+  var hasEnded: Bool { request == nil }
+
   /// Returns the entries of the next page, which may be empty, or nil after the last page.
   func next() async throws(CommandError) -> [SourceVersion]? {
     guard let request else { return nil }

@@ -270,6 +270,28 @@ with_clock() { CLOCK_FILE=$PWD/clock LD_PRELOAD=$PWD/clock.so "$@"; }
   await_pass tight
 }
 
+@test "the follower of a small bucket does not visit the slots of other buckets' keys" {
+  run_other_kvnode
+  other bucket new small
+  write other small/a first
+  ask other 'busy/[1-100]' --upload-file old.key
+  echo log >faults
+  /usr/bin/python3 "$HELPERS/fakes/unreliable_store.py" 9002 "${SOURCE##*:}" 2>proxy.log 3>&- &
+  followers+=($!)
+  eventually 30 nc -z 127.0.0.5 9002
+  FROM=http://127.0.0.5:9002 follow small/
+  await_pass small
+  kill -STOP "${followers[-1]}"
+  ask other 'busy/[101-200]' --upload-file old.key
+  write other small/b second
+  other delete small/a
+  kill -CONT "${followers[-1]}"
+  await_pass small
+  assert_equal small/b "$(ask kvctl 'small/?list' | jq -r '.keys[]')"
+  # The other keys are in about 140 groups.
+  (($(grep -oE 'kvnode-slots=[0-9]+' proxy.log | sort -u | wc -l) < 10))
+}
+
 @test "closed access, removed expiry and enabled versioning are followed, and other differences are shown" {
   run_other_kvnode
   other bucket new closing

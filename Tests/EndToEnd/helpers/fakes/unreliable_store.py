@@ -9,6 +9,7 @@ usage: unreliable_store.py PORT STORE-PORT; both are on 127.0.0.5.
     flip=KEY    its last byte is changed
     replace=KEY before its GET, the key gets another value, by a PUT without an access key
     stop        listings say that more follows, and not where
+    log         each request's target is written to standard error
 """
 
 import itertools
@@ -31,6 +32,8 @@ class Proxy(BaseHTTPRequestHandler):
         faults = dict(word.partition("=")[::2] for word in Path("faults").read_text().split())
         number, key = next(numbers), self.path.partition("?")[0].split("/", 2)[-1]
         is_object = self.command == "GET" and self.path.partition("?")[0].count("/") > 1 and "tagging" not in self.path
+        if "log" in faults:
+            print(self.path, file=sys.stderr, flush=True)
         if "throttle" in faults and number % 3 == 0:
             return self.refuse(503 if number % 2 else 429, "SlowDown")
         if is_object and faults.get("deny") == key:
