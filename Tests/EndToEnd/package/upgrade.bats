@@ -333,6 +333,8 @@ upgrades_with_versions() {
   kvctl_of_root rule set tmp/ --expire 7d --public --yes
   kvctl_of_root token new later --allow read >later.token
   rules=$(kvctl_of_root rule list --json | jq -c '[.rules[] | del(.used)]')
+  # The earlier release does not list this rule, but must pass it on.
+  curl --silent --fail -X PUT "$(url 2 '?rules&prefix=imported/&temporary-keep=30d')"
   kvctl_of_root backup vault
   for node in "${NODES[@]}"; do replace_node "$node" "$earlier"; done
   KVNODE=$earlier
@@ -343,6 +345,9 @@ upgrades_with_versions() {
   kvctl_of_root restore vault --dry-run
   kvctl_of_root backup vault
   "${current%/*}/kvctl" verify-backup vault
+  kvctl_of_root rule set later/ --public --yes
+  replace_node 1 "$current"
+  assert_matches '"kind":"temporary-keep"' "$(curl --silent --fail "$(url 1 '?rules')")"
 }
 
 # changes N: the history of access keys and rules, a line for each change, the latest first.
