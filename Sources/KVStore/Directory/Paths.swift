@@ -61,9 +61,8 @@ package enum StoreName {
   /// The file whose presence shows that the access keys and rules come from a backup.
   static let restored = "restored"
   static let newRestored = "restored.new"
-  /// The file with the time of the last restore.
-  static let lastRestore = "last-restore"
-  static let newLastRestore = "last-restore.new"
+  /// The extended attribute of the data directory that holds the time of the last restore.
+  static let lastRestoreAttribute = "user.kvnode.restored"
   /// The test file that is written to `staging/` to check that the disk works.
   static let probe = "probe"
   /// The extended attribute that holds the key of a file in quarantine, because the file's name may be truncated.

@@ -105,11 +105,8 @@ struct HostRestore {
       }
     }
     let formats = try targets.filled.map { store, path throws(CommandError) in try fetch(store, into: path) }
-    for (_, path) in targets.filled {
-      try CommandError.wrappingFileError(path) { () throws(SystemError) in
-        try LastRestore.record(in: try Directory(path: path))
-      }
-    }
+    // A file system without extended attributes must not fail the restore.
+    for (_, path) in targets.filled { try? LastRestore.record(in: try Directory(path: path)) }
     try settings.install()
     for path in targets.directories { try chownToNodeUser(path) }
     try directory.recordDeliberateStoreChange()
