@@ -35,8 +35,8 @@ package struct BucketSettings: Sendable {
     /// The elements of a lifecycle or a CORS configuration.
     var entries: [Entry] = []
 
-    /// The rules of `kvctl rule set` that must exist before the document is applied. S3's documents cannot express their
-    /// time spans and prefixes, and only refer to them by an ID.
+    /// The rules of `kvctl rule set` that must exist before the document is applied. S3's documents cannot express
+    /// their time spans and prefixes, and only refer to them by an ID.
     package var prerequisites: [PrefixRule] { entries.compactMap(\.prerequisite) }
   }
 

@@ -81,7 +81,8 @@ package struct KeyImport<Stores: Sites> {
     return true
   }
 
-  /// Performs the plan's writes, and skips the versions that are refused. Returns nil if either store has changed meanwhile.
+  /// Performs the plan's writes, and skips the versions that are refused. Returns nil if either store has changed
+  /// meanwhile.
   private func carryOut(_ plan: KeyPlan, over first: ExpectedKeyState, _ current: TargetVersion?)
     async throws(Stores.Failure) -> KeyOutcome?
   {

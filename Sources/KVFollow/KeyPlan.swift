@@ -20,7 +20,8 @@ package struct KeyPlan: Equatable, Sendable {
   package private(set) var deletes = false
   /// The source's versions that the target lacks, and that are older than one that it has. Oldest first.
   package private(set) var gaps: [SourceVersion] = []
-  /// Whether the plan deletes the key, or replaces its value by one that is not newer, as after a restore of the source.
+  /// Whether the plan deletes the key, or replaces its value by one that is not newer, as after a restore of the
+  /// source.
   package private(set) var goesBackInTime = false
   /// The reason why the key cannot fully match the source, if any. A gap does not prevent the additions.
   package private(set) var obstacle: Obstacle?

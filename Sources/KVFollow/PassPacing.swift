@@ -1,7 +1,7 @@
 /// Chooses the pause between the passes of a follower.
 ///
-/// The digests of a kvnode source cover all its keys, so writes to other buckets make a follower list slots in vain. The
-/// pause doubles while that happens, and those listings then cover many writes at once.
+/// The digests of a kvnode source cover all its keys, so writes to other buckets make a follower list slots in vain.
+/// The pause doubles while that happens, and those listings then cover many writes at once.
 package struct PassPacing: Sendable {
   package static let shortest = Duration.seconds(1)
   private static let longestWithDigests = Duration.seconds(30)

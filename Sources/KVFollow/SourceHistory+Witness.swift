@@ -1,5 +1,5 @@
-/// Checks a key's versions, newest first, against its current value, as the plain listing or a HEAD shows it. Some stores
-/// omit keys or versions from their listings of versions, or mark two versions as the latest.
+/// Checks a key's versions, newest first, against its current value, as the plain listing or a HEAD shows it. Some
+/// stores omit keys or versions from their listings of versions, or mark two versions as the latest.
 extension [SourceVersion] {
   /// Whether the first version is not current, or a later one is.
   var isInconsistent: Bool { first?.isCurrent == false || dropFirst().contains(where: \.isCurrent) }

@@ -1,6 +1,7 @@
 import KVHTTP
 
-/// The part of a `FollowerReport` that says where the follower runs, and in what the second site differs from the first.
+/// The part of a `FollowerReport` that says where the follower runs, and in what the second site differs from the
+/// first.
 package struct FollowerDetails: Equatable, Sendable {
   /// The limit for the text of `remarks`, so that a report fits into the head of a request.
   private static let remarksBytesMax = 3000

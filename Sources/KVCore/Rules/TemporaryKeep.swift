@@ -2,8 +2,8 @@ import KVHTTP
 
 /// A keep rule that lasts only as long as its prefix follows another store.
 ///
-/// While the rule is open, it acts like a `KeepRule`. The end of following closes it. It then keeps the versions that it
-/// already holds for the rest of their time, and no others.
+/// While the rule is open, it acts like a `KeepRule`. The end of following closes it. It then keeps the versions that
+/// it already holds for the rest of their time, and no others.
 package struct TemporaryKeep: Equatable, Sendable {
   /// The time for which an old version is kept; 1 to `Expiry.secondsMax`.
   package let seconds: Int

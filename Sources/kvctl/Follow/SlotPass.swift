@@ -34,8 +34,8 @@ struct SlotPass: Sendable {
     return groups.count
   }
 
-  /// Returns the groups in which either site has keys of the prefix; nil if a site's listing has several pages. The other
-  /// groups have changed only because of other prefixes.
+  /// Returns the groups in which either site has keys of the prefix; nil if a site's listing has several pages. The
+  /// other groups have changed only because of other prefixes.
   private func occupiedGroups(_ connections: ConnectionCache) async throws(CommandError) -> Set<Int>? {
     let context = work.context
     let source = SourceListing(context.listing, context.source, connections)

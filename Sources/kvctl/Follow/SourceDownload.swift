@@ -176,8 +176,8 @@ extension CommandError {
 }
 
 extension SourceVersion {
-  /// Returns whether a response is about this version. The ETag decides, unless the listing or the response has none, or
-  /// the value is empty: some stores give an empty object in an encrypted bucket two ETags. The time then decides.
+  /// Returns whether a response is about this version. The ETag decides, unless the listing or the response has none,
+  /// or the value is empty: some stores give an empty object in an encrypted bucket two ETags. The time then decides.
   fileprivate func isDescribed(by fields: HTTPFields, needsTag: Bool) -> Bool {
     // A store that decompresses an object marks its ETag as weak.
     let tag = SourcePage.entityTag(in: fields["ETag"].map { String($0.trimmingPrefix("W/")) })

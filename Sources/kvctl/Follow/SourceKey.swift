@@ -11,7 +11,8 @@ struct SourceKey {
   /// Returns the key's versions, newest first. In a bucket without versioning that is at most one.
   func history() async throws(CommandError) -> [SourceVersion] {
     let reader = listing(ofVersions: context.listing.listsVersions)
-    // SeaweedFS lists `a/b` before `a`, so a listing that begins with another key does not show that this one is absent.
+    // SeaweedFS lists `a/b` before `a`, so a listing that begins with another key does not show that this one is
+    // absent.
     if !context.listing.listsVersions, let first = try await reader.nextKey(), first != key {
       return try await current().map { [$0] } ?? []
     }
