@@ -227,7 +227,7 @@ final class Follower {
     (details.skippedKeyCount, details.unacceptedKeyCount) = (skippedKeys.count, skippedKeys.unacceptedCount)
     details.differenceCount = settings.differences.count
     let differences = settings.differences.map { "\($0) (bucket \(context.listing.bucket))" }
-    details.setRemarks(skippedKeys.lines + checklist + differences)
+    details.setRemarks(skippedKeys.lines + differences + checklist)
     reporter.update { $0.details = details }
   }
 

@@ -5,7 +5,8 @@ import KVHTTP
 /// Lists what applications would miss at this site after a take-over. It needs no permission beyond those for
 /// following; what the access key cannot see is listed as something to check at the first site.
 struct TakeOverChecklist: Sendable {
-  private static let namesMax = 8
+  /// Limits the names in one line, so that a follower's report does not shorten the line.
+  private static let namesCharactersMax = 160
 
   /// What the first site has and this site lacks.
   private var missing: [String] = []
@@ -30,8 +31,8 @@ struct TakeOverChecklist: Sendable {
   }
 
   var lines: [String] {
-    missing.map { "missing after a take-over: \($0)" }
-      + (unseen.isEmpty ? [] : ["check at the first site: \(unseen.joined(separator: "; "))"])
+    (unseen.isEmpty ? [] : ["check at the first site: \(unseen.joined(separator: "; "))"])
+      + missing.map { "missing after a take-over: \($0)" }
   }
 
   private mutating func compareRules(_ theirs: PrefixRules, _ context: ImportContext) {
@@ -56,9 +57,16 @@ struct TakeOverChecklist: Sendable {
     add("access keys", names.filter { !ours.contains($0) })
   }
 
+  /// Adds all names, in as many lines as they need.
   private mutating func add(_ what: String, _ names: [String]) {
-    guard !names.isEmpty else { return }
-    let rest = names.count > Self.namesMax ? ["\(names.count - Self.namesMax) more"] : []
-    missing.append("\(what): \(PrintableText.sanitize((names.prefix(Self.namesMax) + rest).listed.utf8))")
+    var rows: [[String]] = []
+    for name in names {
+      if let row = rows.last, (row + [name]).listed.count <= Self.namesCharactersMax {
+        rows[rows.count - 1].append(name)
+      } else {
+        rows.append([name])
+      }
+    }
+    missing += rows.map { "\(what): \(PrintableText.sanitize($0.listed.utf8))" }
   }
 }

@@ -367,7 +367,8 @@ with_clock() { CLOCK_FILE=$PWD/clock LD_PRELOAD=$PWD/clock.so "$@"; }
   local name
   run_other_kvnode
   kvctl bucket new covered
-  kvctl bucket new uncovered
+  # More buckets than fit into one line come before it in the list.
+  for name in an-uncovered-bucket-{1..9} uncovered; do kvctl bucket new "$name"; done
   kvctl rule set covered/docs/ --keep 90d --quota 1G
   write kvctl loose-key value
   give_key narrow 'read,list:covered/ status'
@@ -376,7 +377,7 @@ with_clock() { CLOCK_FILE=$PWD/clock LD_PRELOAD=$PWD/clock.so "$@"; }
   echo "aws_secret_access_key = $MAIN_SECRET" >>main.key
 
   other follow covered/ --from "$ENDPOINT" --key-file main.key --dry-run >plan.out
-  for name in narrow loose-key uncovered; do grep -q "missing after a take-over: .*$name" plan.out; done
+  for name in narrow loose-key an-uncovered-bucket-9 ' uncovered'; do grep -q "missing after a take-over: .*$name" plan.out; done
   other follow covered/ --from "$ENDPOINT" --key-file narrow.key --dry-run >plan.out
   for name in 'access keys' buckets; do grep -q "check at the first site: .*$name" plan.out; done
   run -1 grep -E 'loose-key|uncovered' plan.out
@@ -392,7 +393,7 @@ with_clock() { CLOCK_FILE=$PWD/clock LD_PRELOAD=$PWD/clock.so "$@"; }
   other unfollow covered/ >unfollow.out
   for output in planned {status,unfollow}.out; do
     cat "$output"
-    for name in 'covered/docs/.*90' 'covered/docs/.*1(\.0)? ?G' uncovered loose-key; do grep -qE "missing after a take-over: .*$name" "$output"; done
+    for name in 'covered/docs/.*90' 'covered/docs/.*1(\.0)? ?G' ' uncovered' loose-key; do grep -qE "missing after a take-over: .*$name" "$output"; done
     grep -q 'check at the first site: .*access keys' "$output"
   done
 }
