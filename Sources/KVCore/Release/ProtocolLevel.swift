@@ -1,7 +1,7 @@
 /// A number that states which peer features a host supports. Hosts send it in heartbeats and in their status. It
 /// increases whenever a release adds a `Feature`.
 package struct ProtocolLevel: Hashable, Sendable {
-  package static let current = ProtocolLevel(14)
+  package static let current = ProtocolLevel(15)
 
   /// A capability that not all releases have. docs/internals/peer-protocol.md has the same table.
   package enum Feature: Sendable {
@@ -18,6 +18,7 @@ package struct ProtocolLevel: Hashable, Sendable {
     case sizes
     case longTransfers
     case temporaryKeep, followerDetails
+    case sessionNames, foreignKeyIDs
 
     /// The first level that has the feature.
     package var level: ProtocolLevel {
@@ -35,6 +36,7 @@ package struct ProtocolLevel: Hashable, Sendable {
       case .sizes: ProtocolLevel(12)
       case .longTransfers: ProtocolLevel(13)
       case .temporaryKeep, .followerDetails: ProtocolLevel(14)
+      case .sessionNames, .foreignKeyIDs: ProtocolLevel(15)
       }
     }
   }
