@@ -25,8 +25,8 @@ package struct Page: Sendable {
   /// Assembles the document from the embedded files. `digest` must compute SHA-256.
   package init(digest: ([UInt8]) -> [UInt8]) {
     // The styles for narrow windows come last, so that they override the others.
-    let style = PackageResources.page_css + PackageResources.values_css + PackageResources.narrow_css
-    let script = Array(Self.scripts.joined())
+    let sheets = [PackageResources.page_css, PackageResources.values_css, PackageResources.narrow_css]
+    let (style, script) = (sheets.flatMap(SourceText.compacted), Self.scripts.flatMap(SourceText.compacted))
     rest = Self.filled(PackageResources.page_html, ["<style>": style, "<script>": script])
     fields = [
       "Content-Type": "text/html; charset=utf-8",

@@ -36,6 +36,24 @@ import Testing
     #expect(addresses.isEmpty)
   }
 
+  @Test func commentsAndIndentationAreLeftOut() {
+    let source = """
+      // A file.
+
+      /** One line. */
+      function f() {
+        /**
+         * Several lines.
+         */
+        return "a // b /* c */"; // After code.
+      }
+      * { margin: 0; }
+      """
+    let expected = "function f() {\nreturn \"a // b /* c */\"; // After code.\n}\n* { margin: 0; }\n"
+    #expect(SourceText.compacted(Array(source.utf8)) == Array(expected.utf8))
+    #expect(!text.contains("/**"))
+  }
+
   @Test func saysWhereTheValuesAre() {
     let beginning = { (values: Page.Values) in String(decoding: page.text(values: values).prefix(60), as: UTF8.self) }
     #expect(beginning(.here).hasPrefix("<!DOCTYPE html>\n<html lang=\"en\" data-values=\"here\">\n"))
