@@ -4,11 +4,11 @@ import KVHTTP
 package struct Token: Sendable, Equatable {
   /// The prefix of every access key's text, by which people and secret scanners recognise it.
   package static let textPrefix = "kvnode_"
-  /// The number of random bytes after the prefix, each written as two hexadecimal digits. This is far too many to
-  /// guess.
-  package static let randomByteCount = 32
+  /// The number of random bytes after the prefix, each written as two hexadecimal digits. 128 bits cannot be
+  /// guessed, and the text stays within the 40 characters of an AWS secret, which some S3 libraries require.
+  package static let randomByteCount = 16
 
-  /// The name that identifies the client in log lines. The syntax is that of `NodeName`.
+  /// The name that identifies the client in log lines. The syntax is that of `AccessKeyName`.
   package let name: String
   /// The SHA-256 of the access key's text. A random secret needs no slow hash, because no dictionary attack applies.
   package let digest: [UInt8]

@@ -24,7 +24,7 @@ setup() {
 
 @test "a token opens what it allows, by HTTP and classic, through every node, and nothing else" {
   token=$(new_token backup --allow read,write --prefix backup/)
-  assert_matches '^kvnode_[0-9a-f]{64}$' "$token"
+  assert_matches '^kvnode_[0-9a-f]{32}$' "$token"
   assert_matches "^kvctl: $tokens has backup now; " "$(cat told)"
   assert_matches '^backup=sha256:[0-9a-f]{64} read,write:backup/$' "$(grep -v ^all= "$tokens")"
   reload "${NODES[@]}"
