@@ -19,8 +19,9 @@ extension SettingsRequest {
       case ("tokens", "GET", nil): self = .listTokens
       case ("tokens", "PUT", nil): self = .addToken
       case ("tokens", "DELETE", "name") where parameters.count == 1:
-        self = .revokeToken(name: try NodeName.parse(parameters[0].text))
+        self = .revokeToken(name: try AccessKeyName.parse(parameters[0].text))
       case ("changes", _, _): self = .listChanges
+      case ("client", _, _): self = .describeClient(host: try Self.host(parameters))
       case ("rules", "GET", nil): self = .listRules
       case ("rules", "PUT", "resume") where parameters.count == 1 && parameters[0].value.isEmpty: self = .resumeExpiry
       case ("rules", "GET", "follower") where parameters.count == 1:
@@ -85,9 +86,11 @@ extension SettingsRequest {
       switch self {
       case .listTokens: ("GET", ["tokens"])
       case .addToken: ("PUT", ["tokens"])
-      case .revokeToken(let name): ("DELETE", ["tokens", "name=\(name)"])
+      case .revokeToken(let name): ("DELETE", ["tokens", "name=\(Self.encoded(name.utf8))"])
       case .listRules: ("GET", ["rules"])
       case .listChanges: ("GET", ["changes"])
+      case .describeClient(nil): ("GET", ["client"])
+      case .describeClient(let host?): ("GET", ["client", "host=\(Self.encoded("\(PeerAddress(host: host))".utf8))"])
       case .readReport(let prefix): ("GET", ["rules", "follower=\(Self.encoded(prefix))"])
       case .report(let prefix, let report):
         ("PUT", ["rules", "follower=\(Self.encoded(prefix))", "report=\(Hexadecimal.digits(report.bytes))"])

@@ -23,4 +23,10 @@ import Testing
     let now = HTTPDate(secondsSince1970: Self.start.secondsSince1970 + afterSeconds)
     #expect(shown.rejectionReason(at: now) { code, text in code == Self.code(text) } == flaw)
   }
+
+  @Test func aKeyIDFromAnotherStoreSurvivesTheQuery() throws {
+    let given = ReadPass(to: try Key(text: "a"), for: "a+b$@c-d.org", now: Self.start, authenticationCode: Self.code)
+    let target = HTTPTarget(key: Array("a".utf8), query: Array("pass=\(given.text)".utf8))
+    #expect(ReadPass(HTTPRequestHead(method: "GET", target: target)) == given)
+  }
 }

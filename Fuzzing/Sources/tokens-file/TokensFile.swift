@@ -31,7 +31,7 @@ private func check(_ settings: SharedSettings) {
 
 private func check(_ list: TokenList, _ bytes: [UInt8]) {
   require(list.count <= TokenList.countMax, "there is a limit to tokens")
-  let words = bytes.split { (try? NodeName.parse(String(decoding: [$0], as: UTF8.self))) == nil }
+  let words = bytes.split { (try? AccessKeyName.parse(String(decoding: [$0], as: UTF8.self))) == nil }
   let tokens = Set(words.map { String(decoding: $0, as: UTF8.self) }).compactMap(list.token(named:))
   require(tokens.count == list.count, "each token has a name that stands there")
   for token in tokens { require(list.token(digest: token.digest) == token, "each is known by its hash") }

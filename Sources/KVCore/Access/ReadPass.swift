@@ -44,8 +44,11 @@ package struct ReadPass: Equatable, Sendable {
     (accessKeyName, until) = (String(decoding: words[2], as: UTF8.self), HTTPDate(secondsSince1970: seconds))
   }
 
-  /// The value of the query parameter.
-  package var text: String { "\(until.secondsSince1970)-\(Hexadecimal.digits(authenticationCode))-\(accessKeyName)" }
+  /// The value of the query parameter, percent-encoded.
+  package var text: String {
+    let name = String(decoding: PercentCoding.encode(component: accessKeyName.utf8), as: UTF8.self)
+    return "\(until.secondsSince1970)-\(Hexadecimal.digits(authenticationCode))-\(name)"
+  }
 
   /// The error message for a pass with an invalid signature. The message does not reveal which access keys exist.
   package static let invalidSignatureMessage =

@@ -140,7 +140,7 @@ package struct TokenList: Sendable, Equatable {
             throw SettingError(expected: "each name once; line \(earlier) has it already")
           }
           lines[assignment.key] = assignment.line
-          let token = try Token(name: try NodeName.parse(assignment.key), parsing: assignment.value)
+          let token = try Token(name: try AccessKeyName.parse(assignment.key), parsing: assignment.value)
           guard digests.insert(token.digest).inserted else { throw SettingError(expected: "each hash once") }
           tokens.append(token)
         } catch {

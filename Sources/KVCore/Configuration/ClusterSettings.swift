@@ -100,7 +100,7 @@ package enum NodeName {
     return text
   }
 
-  private static func isAllowed(_ byte: UInt8) -> Bool {
+  static func isAllowed(_ byte: UInt8) -> Bool {
     switch byte {
     case UInt8(ascii: "."), UInt8(ascii: "_"), UInt8(ascii: "-"): true
     default: byte.isASCIILetter || byte.isASCIIDigit

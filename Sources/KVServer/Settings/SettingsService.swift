@@ -25,6 +25,7 @@ struct SettingsService: Sendable {
     case .listTokens: return await tokens()
     case .addToken:
       let token = try await receiveToken(cluster, &body)
+      try await checkHostsCanRead(token, subject)
       return Self.successResponse(
         try await record.change(subject) { settings throws(Failure) in try settings.add(token) })
     case .revokeToken(let name): return try await revoke(name, cluster)
@@ -118,6 +119,15 @@ struct SettingsService: Sendable {
       throw .refused(Failure(.conflict, "TOKENS: the tokens file of \(host) has that name or secret; choose another"))
     }
     return token
+  }
+
+  /// Throws if a host could not parse the access key's name, because that host would drop all access keys and rules.
+  private func checkHostsCanRead(_ token: Token, _ subject: String) async throws(ExchangeError) {
+    guard AccessKeyName.neededFeature(for: token.name) != nil else { return }
+    var trial = SharedSettings()
+    trial.tokens = TokenList([token])
+    let unfit = await record.incompatibleHosts(for: trial)
+    guard unfit.isEmpty else { throw .refused(.needsHosts(unfit, for: "names such as \(token.name)", subject)) }
   }
 
   private func revoke(_ name: String, _ cluster: Cluster) async throws(ExchangeError) -> Response {

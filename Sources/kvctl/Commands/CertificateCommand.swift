@@ -156,7 +156,7 @@ struct CertificateCommand: ParsableCommand {
     }
 
     private static func parse(_ text: String) throws -> String {
-      do throws(SettingError) { return try NodeName.parse(text) } catch {
+      do throws(SettingError) { return try AccessKeyName.parse(text) } catch {
         throw ValidationError("'\(text)': \(error)")
       }
     }

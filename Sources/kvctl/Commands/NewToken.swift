@@ -15,7 +15,7 @@ struct NewToken: ParsableCommand {
 
   private static let usualPermissions = "read,write,delete,list"
 
-  @Argument(help: "The access key's name: 1 to \(NodeName.bytesMax) letters, digits, '.', '_' or '-'.")
+  @Argument(help: "The access key's name, which is also its key ID for S3: \(AccessKeyName.syntax)")
   var name: String
 
   @Option(
@@ -132,7 +132,8 @@ struct NewToken: ParsableCommand {
 
   private func token(_ text: String) throws(CommandError) -> Token {
     let token = Token(
-      name: try CommandError.parsingArgument("the name", name, NodeName.parse), digest: SHA256.digest(Array(text.utf8)),
+      name: try CommandError.parsingArgument("the name", name, AccessKeyName.parse),
+      digest: SHA256.digest(Array(text.utf8)),
       grants: try CommandError.parsingArgument("--allow and --prefix", try grantsText(), Grants.init(parsing:)),
       until: try until.map { day throws(CommandError) in
         try CommandError.parsingArgument("--until", day, Day.init(parsing:))

@@ -56,7 +56,7 @@ struct TokenCommand: ParsableCommand {
 
     func run() throws {
       try exitingOnError { () throws(CommandError) in
-        let name = try CommandError.parsingArgument("the name", name, NodeName.parse)
+        let name = try CommandError.parsingArgument("the name", name, AccessKeyName.parse)
         let client = SettingsClient(try nodeOptions.load())
         try Runtime.run { () async throws(CommandError) in
           try await client.change(.revokeToken(name: name))

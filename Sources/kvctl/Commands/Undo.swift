@@ -60,7 +60,7 @@ struct Undo: ParsableCommand {
       let prefix = try KeyText.bytes(prefix, isEncoded: isEncoded, what: "the prefix")
       let since = try CommandError.parsingArgument("--since", since, PastTime.init(parsing:))
       let token = try token.map { name throws(CommandError) in
-        try CommandError.parsingArgument("--token", name, NodeName.parse)
+        try CommandError.parsingArgument("--token", name, AccessKeyName.parse)
       }
       guard yes || dryRun || Terminal.isStandardInput else {
         throw CommandError(

@@ -8,6 +8,7 @@ struct SettingsClient: Sendable {
   private static let responseBytesMax = 16 << 20
   /// A long timeout, because a change waits for unresponsive hosts.
   private static let responseTimeoutMin = Duration.seconds(60)
+  private static let earlierNameSyntax = "letters, digits, '.', '_' or '-'"
 
   private let nodes: Nodes
 
@@ -16,6 +17,10 @@ struct SettingsClient: Sendable {
   /// Stores an access key in the cluster. Adding the same key again is allowed.
   func add(_ token: Token) async throws(CommandError) {
     do throws(CommandError) { try await change(.addToken, Array("\(token.line)\n".utf8)) } catch {
+      // An earlier release has no error code for a name that only later releases allow.
+      if AccessKeyName.neededFeature(for: token.name) != nil, error.message.contains(Self.earlierNameSyntax) {
+        throw CommandError(.failure, "TOKENS: names such as \(token.name) need 0.15.0 on all hosts; upgrade them first")
+      }
       guard error.status == .unreachable, !error.isUnsent else { throw error }
       throw CommandError(
         .unreachable, "\(error.message); if kvctl access-key list shows \(token.name), revoke it and create it again")

@@ -350,6 +350,23 @@ upgrades_with_versions() {
   assert_matches '"kind":"temporary-keep"' "$(curl --silent --fail "$(url 1 '?rules')")"
 }
 
+@test "a key ID from another store is refused until the last host of e0279c7a is upgraded" {
+  local current=$KVNODE node
+  start_earlier_by_init e0279c7a
+  run -1 kvctl_of_root access-key new user@example.org --allow read
+  assert_equal 'kvctl: TOKENS: names such as user@example.org need 0.15.0 on all hosts; upgrade them first' "$output"
+  for node in 1 2 3; do replace_node "$node" "$current"; done
+  run ! kvctl_of_root access-key new user@example.org --allow read
+  assert_matches '^kvctl: TOKENS: names such as user@example.org need all hosts, and node4 must be started or upgraded' "$output"
+  replace_node 4 "$current"
+  eventually 60 kvctl_of_root access-key new user@example.org --allow read
+  # Once it is revoked, the earlier release can read the settings again, although their history names the key.
+  kvctl_of_root access-key revoke user@example.org
+  replace_node 4 "$earlier"
+  eventually 60 curl --silent --fail "$(url 4 '?changes')"
+  assert_matches 'key user@example.org' "$(changes 4)"
+}
+
 # changes N: the history of access keys and rules, a line for each change, the latest first.
 changes() { curl --silent --fail "$(url "$1" '?changes')" | jq -c '.changes[] | {time, what, before, after, token, client, host}'; }
 

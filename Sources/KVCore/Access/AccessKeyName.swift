@@ -1,0 +1,26 @@
+import KVHTTP
+
+/// The syntax of an access key's name, which is also its key ID for S3.
+///
+/// It extends `NodeName` by the signs that the key IDs of other stores contain, as in `user@example.org`. The
+/// separators of the tokens file (`=` and blanks), of Basic authentication (`:`) and of S3's credentials (`/` and `,`)
+/// are excluded.
+package enum AccessKeyName {
+  /// The syntax, for messages and help texts.
+  package static let syntax = "1 to \(NodeName.bytesMax) letters, digits and signs of . _ - @ + $ ~"
+
+  private static let foreignSigns = Array("@+$~".utf8)
+
+  /// Returns `text` if it is a valid name. Names are case-sensitive.
+  package static func parse(_ text: String) throws(SettingError) -> String {
+    guard (1...NodeName.bytesMax).contains(text.utf8.count),
+      text.utf8.allSatisfy({ NodeName.isAllowed($0) || foreignSigns.contains($0) })
+    else { throw SettingError(expected: "a name of \(syntax)") }
+    return text
+  }
+
+  /// Returns the feature that a host needs in order to read the name, or nil if every release can read it.
+  package static func neededFeature(for name: String) -> ProtocolLevel.Feature? {
+    name.utf8.contains(where: foreignSigns.contains) ? .foreignKeyIDs : nil
+  }
+}
