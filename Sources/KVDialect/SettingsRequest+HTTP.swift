@@ -1,8 +1,8 @@
 import KVCore
 import KVHTTP
 
-/// The HTTP form of settings requests: `/?tokens`, `/?rules` and `/?changes`. The path is `/`, because earlier releases
-/// would store or delete the key that any other path names.
+/// The HTTP form of settings requests: `/?tokens`, `/?rules`, `/?changes` and `/?client`. The path is `/`, because
+/// earlier releases would store or delete the key that any other path names.
 extension SettingsRequest {
   /// The maximum size of a request body, which is the line of one access key.
   package static let bodyBytesMax = 256 << 10
@@ -10,7 +10,8 @@ extension SettingsRequest {
   /// Parses the request. Returns nil if the head is another kind of request.
   init?(_ head: HTTPRequestHead, _ query: HTTPQuery) throws(Failure) {
     guard head.target.path == [HTTPByte.slash], let topic = query.parameters.first?.name,
-      ["tokens", "rules"].contains(topic) || topic == "changes" && head.method == "GET" && query.parameters.count == 1,
+      ["tokens", "rules"].contains(topic) || topic == "changes" && head.method == "GET" && query.parameters.count == 1
+        || topic == "client" && head.method == "GET",
       ["GET", "PUT", "DELETE"].contains(head.method)
     else { return nil }
     let parameters = Array(query.parameters.dropFirst())
@@ -56,6 +57,12 @@ extension SettingsRequest {
       throw SettingError(expected: "a prefix of 1 to \(Key.bytesMax) bytes, such as photos/")
     }
     return bytes
+  }
+
+  private static func host(_ parameters: [HTTPQuery.Parameter]) throws(SettingError) -> PeerAddress.Host? {
+    guard let first = parameters.first else { return nil }
+    guard parameters.count == 1, first.name == "host" else { throw SettingError(expected: "GET /?client&host=HOST") }
+    return try PeerAddress(parsing: first.text).host
   }
 
   private static func effect(_ parameter: HTTPQuery.Parameter) throws(SettingError) -> PrefixRule.Effect {

@@ -9,6 +9,8 @@ import Testing
 
   @Test(arguments: [
     SettingsRequest.listTokens, .addToken, .revokeToken(name: "a.b"), .listRules,
+    .revokeToken(name: "a+b$~@example.org"), .describeClient(host: nil), .describeClient(host: .name("node1")),
+    .describeClient(host: .address(.v6(1))),
     .removeRules(prefix: prefix, [.expiry, .origins]),
     .setRules(
       prefix: prefix,
@@ -26,6 +28,7 @@ import Testing
     "PUT rules&prefix=a&hold=1", "PUT rules&prefix=a&keep=0", "DELETE rules&prefix=a&kind=versioning",
     "PUT rules&prefix=a&expire=0", "PUT rules&prefix=a&origins=", "PUT rules&prefix=a&origins=http://a%0Ab%01",
     "DELETE rules", "DELETE rules&prefix=a&public", "DELETE tokens", "DELETE tokens&name=a&name=b", "GET tokens&name=a",
+    "DELETE tokens&name=a+b", "GET client&host=", "GET client&name=a", "GET client&host=a&host=b",
   ])
   func whatIsNotUnderstoodIsRefused(text: String) throws {
     let words = text.split(separator: " ")

@@ -6,6 +6,8 @@ package enum SettingsRequest: Equatable, Sendable {
   /// Adds an access key, whose line (see `Token.line`) is the request's body.
   case addToken
   case revokeToken(name: String)
+  /// Asks for the client's own name, and for the settings of a client that reaches the node as `host`.
+  case describeClient(host: PeerAddress.Host?)
   case listRules
   /// Sets rules for a prefix. Each effect replaces the existing rule of its kind.
   case setRules(prefix: [UInt8], [PrefixRule.Effect])
@@ -28,14 +30,15 @@ package enum SettingsRequest: Equatable, Sendable {
     case .listTokens, .addToken, .revokeToken: "TOKENS"
     case .listRules, .setRules, .removeRules, .resumeExpiry, .readReport, .report: "RULES"
     case .listChanges: "CHANGES"
+    case .describeClient: "CLIENT"
     }
   }
 
-  /// The required authorization. Nil for listing the rules, which shows each client only the rules that it may see.
+  /// The required authorization. Nil for the requests that show each client only what it may see.
   var requiredPermission: RequiredPermission? {
     switch self {
     case .listTokens, .addToken, .revokeToken, .resumeExpiry, .listChanges: RequiredPermission(.manage)
-    case .listRules: nil
+    case .listRules, .describeClient: nil
     case .setRules(let prefix, _), .removeRules(let prefix, _), .readReport(let prefix), .report(let prefix, _):
       RequiredPermission(.manage, keyOrPrefix: prefix)
     }

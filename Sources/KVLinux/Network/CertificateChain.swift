@@ -77,17 +77,27 @@ package final class CertificateChain: @unchecked Sendable {
     guard SSL_CTX_use_cert_and_key(trial, leafCertificate, key, otherCertificates, 1) == 1 else { throw .last(subject) }
   }
 
-  /// The certificates and then the key in PEM, without any other text.
-  package var text: [UInt8] {
+  /// The certificates in PEM, without the key or any other text.
+  var certificatesText: [UInt8] {
     get throws(TLSError) {
       var text: [UInt8] = []
       for certificate in [leafCertificate] + Self.list(otherCertificates) {
         text += try PEM.written { PEM_write_bio_X509($0, certificate) }
       }
+      return text
+    }
+  }
+
+  /// The certificates and then the key in PEM, without any other text.
+  package var text: [UInt8] {
+    get throws(TLSError) {
+      let text = try certificatesText
       guard let key else { return text }
       return text + (try PEM.written { PEM_write_bio_PKCS8PrivateKey($0, key, nil, nil, 0, nil, nil) })
     }
   }
+
+  var hasKey: Bool { key != nil }
 
   package func isValidForHost(_ host: PeerAddress.Host) -> Bool { host.isNamed(in: leafCertificate) }
 

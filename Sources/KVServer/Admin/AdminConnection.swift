@@ -64,14 +64,14 @@ struct AdminConnection: Sendable {
         Credential(head.fields),
         over: stream, isOwnHost: isOwnHost, current.value)
       if let refusal { return (AdminPage(refusal), head.method != "HEAD") }
+      let caller = AccessControl.caller(Credential(head.fields), over: stream, current.value.access)
       if head.method == "POST" {
-        let caller = AccessControl.caller(Credential(head.fields), over: stream, current.value.access)
         return (
           try await serveCommand(
             head, by: caller.author(at: stream.peer?.address, current.value), isOwnHost: isOwnHost), true
         )
       }
-      return (await page(head), head.method != "HEAD")
+      return (await page(head, for: caller), head.method != "HEAD")
     } catch {
       keepAlive = false
       return (AdminPage(status: error.status, text: "\(error)\n"), true)
@@ -87,7 +87,7 @@ struct AdminConnection: Sendable {
     return isPage || head.target.path == Array("/healthz".utf8) ? nil : RequiredPermission(.status)
   }
 
-  private func page(_ head: HTTPRequestHead) async -> AdminPage {
+  private func page(_ head: HTTPRequestHead, for caller: Caller) async -> AdminPage {
     guard head.method == "GET" || head.method == "HEAD" else {
       return AdminPage(status: 405, text: "only GET and HEAD, and POST for orders\n")
     }
@@ -101,6 +101,10 @@ struct AdminConnection: Sendable {
         status: 200, contentType: "text/plain; version=0.0.4; charset=utf-8", text: metrics.text())
     case "/status": return await answer(.cluster, to: head)
     case "/layout": return await answer(.layout(isBinary: false), to: head)
+    case "/" where head.target.query == Array("client".utf8):
+      var object = JSONObject()
+      if let name = caller.name { object.add("name", name) }
+      return AdminPage(status: 200, contentType: "application/json", text: "\(object)\n")
     case "/":
       // The web page sends the same queries here as to the client port.
       guard let query = try? HTTPQuery(head.target.query), let request = NodeRequest(head, query) else { break }

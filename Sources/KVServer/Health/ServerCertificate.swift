@@ -33,6 +33,9 @@ final class ServerCertificate: Worker {
     warnIfKernelLacksTLS()
   }
 
+  /// The authority of the certificate, or nil if TLS is off or the host does not know the authority.
+  var authority: ServerAuthority? { state.withLock { $0.contexts.authority } }
+
   /// The TLS context for newly accepted connections, or nil if TLS is off.
   var context: TLSContext? { state.withLock { $0.contexts.accepting } }
 

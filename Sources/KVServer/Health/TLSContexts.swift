@@ -11,6 +11,8 @@ package struct TLSContexts: Sendable {
   private(set) var accepting: TLSContext?
   /// The context for connections to other nodes, or nil if they are not encrypted.
   private(set) var connecting: TLSContext?
+  /// The authority that clients must trust, or nil if the host does not know it.
+  private(set) var authority: ServerAuthority?
   /// Whether kernel encryption is configured but unavailable.
   private(set) var lacksKernel = false
   /// When the authority of `PeerAuthorities=` that vouches for the certificate expires, in seconds since 1970.
@@ -31,6 +33,7 @@ package struct TLSContexts: Sendable {
       accepting: certificate, minimumVersion: settings.minimumVersion,
       peerAuthoritiesFile: settings.peerAuthoritiesFile, clientAuthoritiesFile: settings.clientAuthoritiesFile,
       sitesFile: settings.sitesFile, usesKernel: usesKernel)
+    authority = ServerAuthority(settings)
     if settings.betweenNodes != .no {
       connecting = try TLSContext(
         connectingTo: settings.peerAuthoritiesFile, minimumVersion: .tls13, showing: certificate, usesKernel: usesKernel

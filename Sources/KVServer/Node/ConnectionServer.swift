@@ -167,7 +167,8 @@ final class ConnectionServer: Sendable {
       let allowed = access.grants(of: caller, at: client, cluster)
       let record = settingsRecord.attributed(to: caller.author(at: client.ipAddress, cluster))
       let service = SettingsService(
-        record: record, settingsGate: settingsGate, notices: requests.node.ownStatus.notices.rules)
+        record: record, settingsGate: settingsGate, notices: requests.node.ownStatus.notices.rules,
+        authority: certificate.authority)
       return Answer(
         try await service.answer(asked, from: caller, allowed: allowed, cluster, &client.body))
     case .versions(.remove(let key, let name, _)):

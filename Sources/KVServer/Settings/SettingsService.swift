@@ -6,12 +6,14 @@ import KVLinux
 import KVReplica
 import KVStore
 
-/// Serves `/?tokens`, `/?rules` and `/?changes`. No response contains a secret or a hash.
+/// Serves `/?tokens`, `/?rules`, `/?changes` and `/?client`. No response contains a secret or a hash.
 struct SettingsService: Sendable {
   let record: SettingsRecord
   let settingsGate: SettingsGate
   /// The source of quota usage and follower reports for listings of rules. If nil, listings omit both.
   let notices: RuleNotices?
+  /// The authority of this host's certificate, or nil if the host does not know it.
+  var authority: ServerAuthority?
 
   /// Serves a settings request. `allowed` holds all of the client's permissions.
   func answer(
@@ -29,6 +31,7 @@ struct SettingsService: Sendable {
       return Self.successResponse(
         try await record.change(subject) { settings throws(Failure) in try settings.add(token) })
     case .revokeToken(let name): return try await revoke(name, cluster)
+    case .describeClient(let host): return describeClient(caller, reaching: host, cluster.configuration)
     case .listRules: return await rules(allowed, cluster)
     case .readReport(let prefix):
       try await reports?.refresh(prefix)
@@ -144,6 +147,22 @@ struct SettingsService: Sendable {
       throw .refused(Failure(.notFound, "TOKENS: there is no access key named \(name) (kvctl access-key list)"))
     }
     return Self.successResponse(absent)
+  }
+
+  private func describeClient(_ caller: Caller, reaching host: PeerAddress.Host?, _ configuration: Configuration)
+    -> Response
+  {
+    var object = JSONObject()
+    if let name = caller.name { object.add("name", name) }
+    object.add("region", configuration.s3.reportedRegion)
+    let own = configuration.peers.first { $0.name == configuration.nodeName }
+    if configuration.tls.required == .no, let port = own?.address.port ?? configuration.listen.first?.port {
+      object.add("plain_port", Int(port))
+    }
+    if let host, let authority, authority.isNeeded(toReach: host, peers: configuration.peers) {
+      object.add("authority", authority.text)
+    }
+    return .json(object.bytes)
   }
 
   private func tokens() async -> Response {
