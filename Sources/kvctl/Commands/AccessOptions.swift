@@ -108,11 +108,14 @@ struct TransportOptions: ParsableArguments {
     completion: .file())
   var key: String?
 
+  /// The file of authorities that the user has named, by option or in the environment.
+  var authoritiesFile: String? { authorities ?? Process.environment(Self.authoritiesVariable) }
+
   /// Returns the connection options. TLS is also used if the configuration says that nodes require it.
   func load(_ configuration: Configuration, _ nodes: [NodeAddress] = []) throws(CommandError)
     -> Endpoint.ConnectionOptions
   {
-    let file = authorities ?? Process.environment(Self.authoritiesVariable)
+    let file = authoritiesFile
     let rootToken = try rootToken(configuration, nodes)
     var connectionOptions = Endpoint.ConnectionOptions(token: rootToken == nil ? try tokenOption.load() : rootToken)
     connectionOptions.isTokenFound = rootToken != nil

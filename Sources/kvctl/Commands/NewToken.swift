@@ -11,6 +11,9 @@ struct NewToken: ParsableCommand {
       With ClusterTokens=yes in [Access], as kvctl init sets it, the access key is stored in the cluster and works on \
       all hosts at once. Otherwise it is added to this host's tokens file: copy the new line to every host and reload \
       kvnode there.
+
+      The endpoint, key ID, region and authority go to standard error. On a terminal, so do settings to paste for the \
+      shell, the AWS CLI and rclone.
       """)
 
   private static let usualPermissions = "read,write,delete,list"
@@ -63,6 +66,7 @@ struct NewToken: ParsableCommand {
     completion: .file())
   var secretFile: String?
 
+  @OptionGroup var clientFiles: ClientFileOptions
   @OptionGroup var nodeOptions: NodeOptions
   @OptionGroup(visibility: .private) var progress: ProgressOption
 
@@ -76,28 +80,88 @@ struct NewToken: ParsableCommand {
       let path = try self.path()
       let text = try secretFile.map(Self.secret) ?? Token.newText
       let token = try token(text)
-      let decoded = token.grants.prefixes
-      ArgumentWarnings.warn(decoded.map { ArgumentWarnings.of(prefix: $0) })
-      if let path {
-        try TokensFile(path: path).add(token)
-      } else {
-        let nodes = try nodeOptions.load()
-        let named = buckets.compactMap { try? BucketClient.name(parsing: $0) }
-        try Runtime.run { () async throws(CommandError) in
-          for name in named where await BucketClient(nodes: nodes.withShortTimeout).isKnownAbsent(name) {
-            Process.writeError(
-              "kvctl: note: S3 clients need the bucket, which does not exist yet: kvctl bucket new \(name)\n")
-          }
-          for prefix in decoded where !prefix.contains(HTTPByte.slash) { await PrefixCoverage(prefix, nodes).report() }
-          try await SettingsClient(nodes).add(token)
-        }
+      guard token.signingSecret != nil || clientFiles.files.allSatisfy({ $0.format == .environment }) else {
+        throw CommandError(.usage, "--save-aws and --save-rclone need an access key for S3: add --s3")
       }
-      if secretFile == nil { try StandardOutput().write("\(text)\n") }
-      let reported =
-        path.map { "\($0) has \(name) now; let every host have this line, then run there: systemctl reload kvnode" }
-        ?? "the access key \(name) allows \(token.grants)\(secretFile == nil ? "; its secret is not shown again" : "")"
-      Process.writeError("kvctl: \(reported)\n")
+      ArgumentWarnings.warn(token.grants.prefixes.map { ArgumentWarnings.of(prefix: $0) })
+      if let path {
+        try add(token, secret: text, toFile: path)
+      } else {
+        try addToCluster(token, secret: text)
+      }
     }
+  }
+
+  private func add(_ token: Token, secret: String, toFile path: String) throws(CommandError) {
+    var setup: ClientSetup?
+    if clientFiles.files.isEmpty {
+      try TokensFile(path: path).add(token)
+      // The file may be meant for other hosts, so this host need not have a usable configuration.
+      if Terminal.isStandardError, let nodes = try? nodeOptions.load() { setup = clientSetup(token, secret, nodes) }
+    } else {
+      let saved = clientSetup(token, secret, try nodeOptions.load())
+      try clientFiles.write(saved) { () throws(CommandError) in try TokensFile(path: path).add(token) }
+      setup = saved
+    }
+    let note = AccessKeyName.neededFeature(for: name) == nil ? "" : " (releases before 0.15.0 refuse this name)"
+    try report(
+      "\(path) has \(name) now\(note); let every host have this line, then run there: systemctl reload kvnode",
+      secret: secret, setup)
+  }
+
+  private func addToCluster(_ token: Token, secret: String) throws(CommandError) {
+    let nodes = try nodeOptions.load()
+    let named = buckets.compactMap { try? BucketClient.name(parsing: $0) }
+    let region = try Runtime.value { () async throws(CommandError) -> String? in
+      for name in named where await BucketClient(nodes: nodes.withShortTimeout).isKnownAbsent(name) {
+        Process.writeError(
+          "kvctl: note: S3 clients need the bucket, which does not exist yet: kvctl bucket new \(name)\n")
+      }
+      for prefix in token.grants.prefixes where !prefix.contains(HTTPByte.slash) {
+        await PrefixCoverage(prefix, nodes).report()
+      }
+      // Named hosts need not have this host's configuration. Earlier releases do not report their region.
+      guard nodes.hasExplicitEndpoints, token.signingSecret != nil else { return nil }
+      return try? await SettingsClient(nodes).sendRequest(.describeClient(host: nil)).region
+    }
+    let setup = clientSetup(token, secret, nodes, region: region)
+    try clientFiles.write(setup) { () throws(CommandError) in
+      try Runtime.run { () async throws(CommandError) in try await SettingsClient(nodes).add(token) }
+    }
+    let warning = secretFile == nil ? "; its secret is not shown again" : ""
+    try report("the access key \(name) allows \(token.grants)\(warning)", secret: secret, setup)
+  }
+
+  /// Returns the settings with which a client reaches the cluster: at the first named host as kvctl does, or else at
+  /// this host, with TLS if the host offers it.
+  private func clientSetup(_ token: Token, _ secret: String, _ nodes: Nodes, region: String? = nil) -> ClientSetup {
+    let own = nodes.hasExplicitEndpoints ? nil : nodes.all.first { $0.name == nodes.configuration.nodeName }
+    let endpoint = own ?? nodes.candidates[0]
+    let mayEncrypt = endpoint.tls != nil || !nodes.hasExplicitEndpoints
+    let authority = mayEncrypt ? authorityFile(toReach: endpoint.address.host) : nil
+    return ClientSetup(
+      name: token.name, secret: secret, signsS3: token.signingSecret != nil,
+      endpoint: "\(endpoint.tls == nil && authority == nil ? "http" : "https")://\(endpoint.address)",
+      region: region ?? nodes.configuration.s3.reportedRegion,
+      authorityFile: authority.map { PrintableText.sanitize($0.utf8) })
+  }
+
+  private func authorityFile(toReach host: PeerAddress.Host) -> String? {
+    if let named = nodeOptions.transportOptions.authoritiesFile { return Process.resolvedPath(named) }
+    guard let configuration = try? nodeOptions.configurationOption.load(),
+      let authority = ServerAuthority(configuration.tls)
+    else { return nil }
+    return authority.isNeeded(toReach: host, peers: configuration.peers) ? authority.file : nil
+  }
+
+  /// Prints a new secret, the outcome and the client's settings. The texts to paste contain the secret, so they are
+  /// printed only to a terminal that shows the secret anyway, and never end up in a script's log.
+  private func report(_ outcome: String, secret: String, _ setup: ClientSetup?) throws(CommandError) {
+    if secretFile == nil { try StandardOutput().write("\(secret)\n") }
+    Process.writeError("kvctl: \(outcome)\n\(setup?.summary ?? "")")
+    guard let setup, secretFile == nil, clientFiles.files.isEmpty, Terminal.isStandardOutput, Terminal.isStandardError
+    else { return }
+    for format in setup.formats { Process.writeError("\n\(setup.text(format))") }
   }
 
   /// Returns the path of the tokens file, or nil if the access key is to be stored in the cluster.

@@ -88,6 +88,8 @@ struct SettingsResponse {
   private(set) var rows: [[String: String]] = []
   private(set) var unreached: [String] = []
   private(set) var isExpiryPaused = false
+  /// The region for S3 clients, which only the response to `describeClient` has.
+  private(set) var region: String?
   /// The members that only the response to a `SiteRequest` has.
   private(set) var siteFields: [String: String] = [:]
   private(set) var siteLists: [String: [String]] = [:]
@@ -100,6 +102,7 @@ struct SettingsResponse {
       switch name {
       case "tokens", "rules", "changes": rows = try reader.readElements(Self.row)
       case "unreached": unreached = try reader.readElements(Self.printableValue)
+      case "region": region = try Self.printableValue(&reader)
       case "expiry": isExpiryPaused = try reader.readString() == "paused"
       case "time": self.date = try reader.readString("a time") { HTTPDate(timestamp: $0) }
       case "cluster", "store", "now", "restored": siteFields[name] = try Self.printableValue(&reader)

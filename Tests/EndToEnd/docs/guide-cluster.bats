@@ -83,6 +83,8 @@ values_on() { find "$CLUSTER/mnt/node1/$1/kvnode/values" -name 'many%2F*' -size 
   kvctl put backup/a value
   example docs/access.md 'Run these on any host'
   assert_equal '401 200 403' "$(as app photos/cat) $(as monitor '?status') $(as monitor backup/a)"
+  example docs/access.md 'To save these settings'
+  assert_equal photos "$("$HELPERS/clients/try-settings" rclone gallery.conf)"
   echo wJalrXUtnFEMI/K7MDENG | tee old.secret >AKIAIOSFODNN7.token
   example docs/access.md 'Clients that cannot be changed'
   example docs/s3.md '## Who may do what' >backup.token
