@@ -30,6 +30,8 @@ package struct DiskStatus: Equatable, Sendable {
   package let device: String
   package let serialNumber: String
   package var values = 0
+  /// How many of the values no listing shows, because they are old versions or internal records.
+  package var unlistedValues = 0
   package var bytes = 0
   package var freeBytes = 0
   package var totalBytes = 0
@@ -61,6 +63,7 @@ package struct DiskStatus: Equatable, Sendable {
       number: number, state: State(rawValue: text("state")) ?? .failed, path: text("path"), device: text("device"),
       serialNumber: text("serial"))
     for (name, field) in Self.numericFields { self[keyPath: field] = object.integer(name) ?? 0 }
+    unlistedValues = object.integer("unlisted") ?? 0
   }
 
   package var json: JSONObject {
@@ -71,6 +74,7 @@ package struct DiskStatus: Equatable, Sendable {
       object.add(name, text)
     }
     for (name, field) in Self.numericFields { object.add(name, self[keyPath: field]) }
+    if unlistedValues > 0 { object.add("unlisted", unlistedValues) }
     return object
   }
 
@@ -92,7 +96,7 @@ extension NodeStatus {
   package mutating func add(_ disk: NodeStatus) {
     let sums: [WritableKeyPath<NodeStatus, Int>] = [
       \.values, \.bytes, \.freeBytes, \.totalBytes, \.uncountedParts, \.savedBytes, \.oldVersions, \.oldVersionBytes,
-      \.quarantined, \.strandedValueCount,
+      \.internalRecords, \.quarantined, \.strandedValueCount,
       \.joiningValueCount, \.refusedJoiningValueCount, \.staleKeyCount,
     ]
     for field in sums { self[keyPath: field] += disk[keyPath: field] }

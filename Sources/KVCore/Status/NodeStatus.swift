@@ -31,6 +31,8 @@ package struct NodeStatus: Equatable, Sendable {
   /// How many of the values are old versions, and their bytes.
   package var oldVersions = 0
   package var oldVersionBytes = 0
+  /// How many of the values are internal records, such as parts and buckets.
+  package var internalRecords = 0
   /// The size of the cache, the number of GETs that it has served since the start, and the bytes of those GETs.
   package var cacheBytes = 0
   package var cacheHits = 0
@@ -127,6 +129,7 @@ package struct NodeStatus: Equatable, Sendable {
     uncountedParts = object.integer("counting") ?? 0
     savedBytes = object.integer("saved") ?? 0
     (oldVersions, oldVersionBytes) = (object.integer("old_versions") ?? 0, object.integer("old_version_bytes") ?? 0)
+    internalRecords = object.integer("internal_records") ?? 0
     cacheBytes = object.integer("cache_bytes") ?? 0
     cacheHits = object.integer("cache_hits") ?? 0
     cacheSavedBytes = object.integer("cache_saved") ?? 0
@@ -224,6 +227,7 @@ package struct NodeStatus: Equatable, Sendable {
     if savedBytes > 0 { object.add("saved", savedBytes) }
     if oldVersions > 0 { object.add("old_versions", oldVersions) }
     if oldVersionBytes > 0 { object.add("old_version_bytes", oldVersionBytes) }
+    if internalRecords > 0 { object.add("internal_records", internalRecords) }
     if cacheBytes > 0 { object.add("cache_bytes", cacheBytes) }
     if cacheHits > 0 { object.add("cache_hits", cacheHits) }
     if cacheSavedBytes > 0 { object.add("cache_saved", cacheSavedBytes) }

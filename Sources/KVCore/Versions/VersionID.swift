@@ -80,6 +80,9 @@ extension Key {
 
   package var isOldVersion: Bool { bytes[0] == 0 && bytes.starts(with: Self.oldVersionsPrefix) }
 
+  /// Whether the key is reserved for something other than an old version, such as a part, a bucket or the settings.
+  package var isInternalRecord: Bool { isReserved && !isOldVersion }
+
   /// For an old-version key, the client's key and the version's number. The number is nil in the name of a current
   /// delete marker.
   package var clientKeyAndVersion: (key: Key, number: VersionID?)? {

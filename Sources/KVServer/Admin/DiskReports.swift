@@ -77,6 +77,7 @@ struct DiskReports: Sendable {
 extension DiskStatus {
   fileprivate mutating func update(_ status: NodeStatus, _ problems: [Problem], _ store: Store) {
     (values, bytes, freeBytes, totalBytes) = (status.values, status.bytes, status.freeBytes, status.totalBytes)
+    unlistedValues = status.oldVersions + status.internalRecords
     syncMicroseconds = store.syncs.usualMicroseconds
     errorCount += store.files.damagedCount
     state = state.adjustedForProblems(problems.map(\.code))

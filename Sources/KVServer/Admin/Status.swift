@@ -41,7 +41,7 @@ struct OwnStatus: Sendable {
       connections: admission.servedCount, health: verdict.reason ?? "ok")
     status.uncountedParts = store.usage.uncountedCount
     status.savedBytes = usage.savedBytes
-    status.oldVersions = usage.oldVersions
+    (status.oldVersions, status.internalRecords) = (usage.oldVersions, usage.internalRecords)
     status.oldVersionBytes = min(usage.oldVersionBytes + store.usage.oldPartBytes.load(ordering: .relaxed), usage.bytes)
     let cache = store.cache.counts
     (status.cacheBytes, status.cacheHits, status.cacheSavedBytes) = (cache.bytes, cache.hits, cache.savedBytes)

@@ -108,7 +108,7 @@ final class KeyChanges: Sendable {
         if made == nil ? edit.removesValue : old == nil && newBytes != nil { indexer.keyLogWriter.logLater(key) }
         usage.endChange(
           shard: group, from: old?.valueBytes, saving: old?.savedBytes ?? 0, to: newBytes,
-          isOldVersion: key.isOldVersion)
+          isOldVersion: key.isOldVersion, isInternalRecord: key.isInternalRecord)
       }
       made = try files.valueFileCache.withInvalidation(key) { () throws(StoreError) in
         try run(edit, of: key, in: place, for: reason)

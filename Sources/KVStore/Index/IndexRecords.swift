@@ -34,6 +34,18 @@ struct KeyRecord: IndexRecord, Equatable {
     slot.indexName + (key.bytes.count <= nameKeyBytesMax ? [0] + key.bytes : [1] + SHA256.digest(key.bytes))
   }
 
+  /// Returns the first name, at or after `name`, that the record of an internal record can have; nil if there is none.
+  /// The names of long keys do not show the key, so all of them qualify.
+  static func nextInternalName(from name: [UInt8]) -> [UInt8]? {
+    let (slot, key) = (Array(name.prefix(2)), name.dropFirst(3))
+    guard name.dropFirst(2).first == 0 else { return name }
+    if key.starts(with: Key.oldVersionsPrefix) {
+      return ListPageBuilder.firstName(behind: slot + [0] + Key.oldVersionsPrefix)
+    }
+    if key.starts(with: Key.reservedPrefix) { return name }
+    return slot + (key.lexicographicallyPrecedes(Key.reservedPrefix) ? [0] + Key.reservedPrefix : [1])
+  }
+
   func write(to writer: inout ByteWriter) {
     writer.write(state.ballot)
     writer.write(
@@ -120,6 +132,7 @@ extension StoreUsage.Count {
     savedBytes += sign * other.savedBytes
     oldVersions += sign * other.oldVersions
     oldVersionBytes += sign * other.oldVersionBytes
+    internalRecords += sign * other.internalRecords
   }
 
   fileprivate func write(to writer: inout ByteWriter) {

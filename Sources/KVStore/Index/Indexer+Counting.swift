@@ -33,9 +33,15 @@ extension Indexer {
     // A shard that changes during the count is counted again, up to a limit.
     for _ in 0..<Self.countAttemptsMax {
       let changeStamp = usage.changeStamp(shard: number)
-      let count = if let count = indexedCount(of: number) { count } else { try countFiles(shard: number) }
+      let count = if let count = countIndex(shard: number) { count } else { try countFiles(shard: number) }
       if usage.record(shard: number, count, since: changeStamp) { return }
     }
+  }
+
+  private func countIndex(shard number: Int) -> StoreUsage.Count? {
+    guard var count = indexedCount(of: number), let records = indexedInternalRecordCount(of: number) else { return nil }
+    count.internalRecords = records
+    return count
   }
 
   private func countFiles(shard number: Int) throws(SystemError) -> StoreUsage.Count {
@@ -47,6 +53,7 @@ extension Indexer {
         do throws(SystemError) {
           guard let size = try size(of: name, in: place.directory, shard: number) else { continue }
           count.add(StoreUsage.Count(of: key, bytes: size.valueBytes, savedBytes: size.savedBytes))
+          if key.isInternalRecord { count.internalRecords += 1 }
         } catch {
           // A bad inode is reported through `readFailures`, and must not prevent its disk from being emptied.
           files.readFailures.note(.failed(error), of: key)

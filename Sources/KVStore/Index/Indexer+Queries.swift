@@ -27,6 +27,28 @@ extension Indexer {
     }
   }
 
+  /// Counts the internal records of a group, skipping the entries of clients' keys and of old versions.
+  func indexedInternalRecordCount(of group: Int) -> Int? {
+    query(group) { map, _ throws(SystemError) in
+      var (count, lastName, isDamaged) = (0, [UInt8](), false)
+      try map.map.withReadTransaction { look throws(SystemError) in
+        try look.forEach(in: map.keys, from: [UInt8(group)]) { name, bytes in
+          guard lastName.lexicographicallyPrecedes(name), let record: KeyRecord = try? IndexMap.decode(bytes, name)
+          else {
+            isDamaged = true
+            return .stop
+          }
+          lastName = name
+          guard name.first == UInt8(group), let next = KeyRecord.nextInternalName(from: name) else { return .stop }
+          if !record.isDeletion, record.state.key.isInternalRecord { count += 1 }
+          return next == name ? .next : .seek(next)
+        }
+      }
+      if isDamaged { throw IndexEntryChecksum.mismatchError }
+      return count
+    }
+  }
+
   func indexedSummary(of group: Int) -> GroupSummary? {
     query(group) { map, _ throws(SystemError) in
       var digests = GroupDigest().slots

@@ -15,6 +15,8 @@ package final class StoreUsage: Sendable {
     /// How many of the values are old versions, and their total size.
     package var oldVersions = 0
     package var oldVersionBytes = 0
+    /// How many of the values are internal records. The index does not store this count with the others.
+    package var internalRecords = 0
   }
 
   private struct Shard {
@@ -69,7 +71,8 @@ package final class StoreUsage: Sendable {
   /// Ends a change that `beginChange` has announced, even a failed one, and adjusts the count. A nil size means that
   /// there is no value.
   package func endChange(
-    shard: Int, from oldBytes: Int?, saving savedBytes: Int = 0, to newBytes: Int?, isOldVersion: Bool = false
+    shard: Int, from oldBytes: Int?, saving savedBytes: Int = 0, to newBytes: Int?, isOldVersion: Bool = false,
+    isInternalRecord: Bool = false
   ) {
     state.withLock { state in
       state.shards[shard, default: Shard()].changesEnded += 1
@@ -82,6 +85,7 @@ package final class StoreUsage: Sendable {
         count.oldVersions = max(count.oldVersions + values, 0)
         count.oldVersionBytes = max(count.oldVersionBytes + bytes, 0)
       }
+      if isInternalRecord { count.internalRecords = max(count.internalRecords + values, 0) }
       count.savedBytes = max(count.savedBytes - savedBytes, 0)
       state.set(count, shard: shard)
     }
