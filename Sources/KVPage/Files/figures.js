@@ -20,7 +20,7 @@ function figures(nodes, layout, availability) {
     figure("Free space for values", first ? bytesText(first.room) : "–",
       `${first && told.length > 1 ? `until ${printable(first.node)} is full; ` : ""}${Math.round(100 * usedPart)} % of all disks used`, usedPart),
     figure("Values stored", told.some((node) => node.counting) ? "counting…" : about + countText(values),
-      `${about}${bytesText(bytes)}${copies > 1 ? `, on disk ${copies} times` : ""}${old}${saved}`),
+      `${about}${bytesText(bytes)}${sum("internal_records") ? " with internal records" : ""}${copies > 1 ? `, on disk ${copies} times` : ""}${old}${saved}`),
     availabilityFigure(nodes, copies, availability),
     ...secondSiteFigures(told),
   ];
@@ -40,7 +40,7 @@ function secondSiteFigures(nodes) {
 function availabilityFigure(nodes, copies, availability) {
   const sum = (member) => nodes.reduce((total, node) => total + (node[member] ?? 0), 0);
   const away = nodes.filter((node) => node.error);
-  const awayCount = copies > 1 ? 0 : away.reduce((total, node) => total + (valuesOf(node) ?? 0), 0);
+  const awayCount = copies > 1 ? 0 : away.reduce((total, node) => total + listedCount(cluster.known.get(node.node) ?? { values: node.values ?? 0 }), 0);
   const [behind, lost] = [sum("behind"), sum("quarantined") + sum("stranded")];
   const diskCount = nodes.flatMap(disksOf).filter(isOutOfService).length;
   const parts = [
@@ -55,6 +55,9 @@ function availabilityFigure(nodes, copies, availability) {
   const value = shareText(availability.slots - availability.unwritable, availability);
   return figure("Values available", value, parts.join(", ") || (copies > 1 ? `all with ${copies} copies` : "for reading and writing"));
 }
+
+/** How many values of a host or a disk are current values of clients, rather than old versions or internal records. */
+const listedCount = ({ values, old_versions: old = 0, internal_records: internal = 0, unlisted = old + internal }) => Math.max(0, values - unlisted);
 
 /** How many values a host has, or had when it was last heard of. */
 const valuesOf = (node) => (node.error ? cluster.known.get(node.node)?.values ?? node.values : node.values);
@@ -74,10 +77,12 @@ function storedOnce(nodes, layout) {
   const sum = (hosts, measure) => hosts.reduce((total, node) => total + measure(node), 0);
   const scale = sum(nodes, weight) / (sum(complete, weight) || 1) / copies;
   const told = complete.filter((node) => !node.error);
-  const meanSize = sum(told, (node) => node.bytes) / (sum(told, (node) => node.values) || 1);
-  const values = Math.round(sum(complete, (node) => valuesOf(node) / (countedPart(node, members) || 1)) * scale);
+  // Of a host that does not answer, only the number of all its files is known.
+  const files = sum(complete, (node) => valuesOf(node) / (countedPart(node, members) || 1)) * scale;
+  const perFile = (measure) => sum(told, measure) / (sum(told, (node) => node.values) || 1);
+  const values = Math.round(files * perFile(listedCount));
   const isEstimate = told.length < nodes.length || told.some((node) => countedPart(node, members) < 1);
-  return { values, bytes: values * meanSize, isEstimate: values > 0 && isEstimate };
+  return { values, bytes: files * perFile((node) => node.bytes), isEstimate: values > 0 && isEstimate };
 }
 
 /** Which part of its values a host can count while some of its disks are out of service. */

@@ -74,12 +74,13 @@ function diskRows(node, nodes, isMeant) {
     const drive = [disk.path, disk.device, disk.serial && `serial number ${disk.serial}`].filter(Boolean).join(", ");
     const sync = disk.total ? `a sync takes ${(disk.sync_us / 1000).toFixed(1)} ms, ` : "";
     return element("tr", { class: "disk" },
-      rowHeading(`disk ${disk.disk}`),
-      hostCell("State", element("span", { class: `state ${kind}` }, printable(disk.state.replace("_", " ")))),
+      rowHeading(`disk ${disk.disk}`, element("small", { class: "drive" }, printable(drive))),
+      hostCell("State", element("span", { class: `state ${kind}` }, printable(disk.state.replace("_", " "))),
+        element("small", {}, sync + counted(disk.errors, "error"))),
       hostCell("Space", disk.total ? [meter(1 - disk.free / disk.total),
         element("small", {}, `${bytesText(disk.free)} free of ${bytesText(disk.total)}`)] : "–"),
-      hostCell("Values", disk.total ? [countText(disk.values), element("small", {}, bytesText(disk.bytes))] : "–"),
-      element("td", { "data-label": "Drive", colspan: 4 }, printable(drive), element("small", {}, sync + counted(disk.errors, "error"))));
+      hostCell("Values", disk.total ? [countText(listedCount(disk)), element("small", {}, bytesText(disk.bytes))] : "–"),
+      element("td", { class: "unknown", colspan: 5 }));
   });
 }
 
@@ -96,10 +97,11 @@ function hostRow(node, layout, isMeant) {
         element("span", { class: "reason" }, printable(node.error.replace(/^STATUS: (\S+ \((\S+)\))?/, "$2"))))),
     hostCell("Space", told ? [meter(told.total ? used / told.total : 0),
       element("small", {}, `${bytesText(told.free)} free of ${bytesText(told.total)}${fullText(told)}${cacheText(told)}`)] : "–"),
-    hostCell("Values", told ? [told.counting ? "counting…" : countText(told.values), element("small", {}, bytesText(told.bytes))] : "–"),
-    hostCell("Connections", told && !node.error ? [countText(told.connections), " ",
-      button("Plots", () => showHistoryOf(node.node), { id: `plots-of-${node.node}`, class: "quiet" })] : "–"),
+    hostCell("Values", told ? [told.counting ? "counting…" : countText(listedCount(told)), element("small", {}, bytesText(told.bytes))] : "–"),
+    hostCell("Connections", told && !node.error ? countText(told.connections) : "–"),
     hostCell("Up for", told && !node.error ? spanText(told.uptime) : "–"),
     hostCell("Layout", told?.layout ? `${told.layout}` : "–"),
-    hostCell("Version", told ? printable(told.version) : "–"));
+    hostCell("Version", told ? printable(told.version) : "–"),
+    element("td", { class: node.error ? "unknown" : "actions" },
+      !node.error && button("Plots", () => showHistoryOf(node.node), { id: `plots-of-${node.node}`, class: "quiet" })));
 }
