@@ -69,7 +69,7 @@ function showCluster() {
 function showFreshness() {
   const { answeredAt, askedAt, error } = cluster;
   const isStale = error !== undefined || Date.now() - askedAt > patienceMilliseconds;
-  byID("freshness").textContent = answeredAt ? clockText(answeredAt) : "";
+  byID("freshness").textContent = answeredAt ? `as of ${clockText(answeredAt)}` : "";
   const banner = byID("stale");
   banner.hidden = !isStale;
   if (document.body.classList.contains("is-stale") !== isStale) {

@@ -47,7 +47,9 @@ async function collect(rows) {
   try {
     const entries = await chosenEntries(rows, job.signal, (count) => showJob(job, `Listing the folders: ${counted(count, "value")} so far`));
     endJob(job, `${counted(entries.length, "value")} selected`);
-    return entries;
+    if (entries.length > 0) return entries;
+    tell("These folders have no values", ["To delete an empty bucket, go to Buckets."]);
+    return undefined;
   } catch (error) {
     endJob(job, "The folders were not listed", job.signal.aborted ? [] : [error.message]);
     return undefined;

@@ -139,7 +139,7 @@ function showChosen() {
 /** Says how many entries there are, and if there are none, why. */
 function showCounts() {
   const { error, next, loading } = values;
-  const count = values.search ? listing.rows.length : loadedCount();
+  const count = values.search ? listing.rows.length : values.entries.length + shownFolders().length;
   byID("listing-error").hidden = !error;
   if (error) {
     fill(byID("listing-error"), element("p", {}, `The values cannot be listed: ${error.message}`),

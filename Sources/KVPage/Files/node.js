@@ -19,7 +19,7 @@ const token = {
   set value(text) {
     if (text) sessionStorage.setItem(this.key, text);
     else sessionStorage.removeItem(this.key);
-    byID("forget-token").hidden = !text;
+    byID("account").hidden = !text;
   },
   get fields() {
     return this.value ? { Authorization: `Bearer ${this.value}` } : {};

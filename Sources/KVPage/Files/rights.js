@@ -7,6 +7,8 @@ const rights = {
   /** Each has `permissions` and a `prefix`. Undefined while they are not known. */
   grants: undefined,
   rules: [],
+  /** The answer to `/?client`: the name of the user's access key, and the settings that other clients need. */
+  client: {},
 };
 
 /** Reads permissions as the tokens file has them: `read,list:photos/ status`. */
@@ -39,11 +41,31 @@ const isGuest = () => lacksStatus() && (token.value !== "" || (shownView() === "
 
 /** Finds out the rights, once for each token unless they are to be fresh. */
 function learnRights(isFresh = false) {
-  if (!hasValues) return undefined;
   const isNew = rights.token !== token.value;
-  if (isNew) Object.assign(rights, { token: token.value, grants: undefined, rules: [] });
-  if (isNew || isFresh) rights.asked = askForRights(token.value, isNew);
+  if (isNew) Object.assign(rights, { token: token.value, grants: undefined, rules: [], client: {} });
+  if (isNew || isFresh) rights.asked = Promise.all([hasValues && askForRights(token.value, isNew), askForClient(token.value, isNew)]);
   return rights.asked;
+}
+
+/** Asks a question that must not prompt for an access key. A host of an earlier release may not know it. */
+const askQuietly = (path) => askForJSON(path, { mayAsk: false, signal: AbortSignal.timeout(patienceMilliseconds) });
+
+async function askForClient(shown, isNew) {
+  if (isNew) fill(byID("signed-in"));
+  // The admin port knows only the name.
+  const client = await askQuietly(`/?client${hasValues ? `&host=${encodeURIComponent(location.hostname)}` : ""}`).catch(() => undefined);
+  if (!client || shown !== rights.token) return;
+  rights.client = client;
+  fill(byID("signed-in"), client.name && ["Logged in as ", element("b", {}, printable(client.name))]);
+}
+
+/** Reads the rules of the folder again, because the usage of a quota changes with every write. */
+async function refreshFolderRules() {
+  const [shown, turn] = [token.value, refreshFolderRules.turn = (refreshFolderRules.turn ?? 0) + 1];
+  const { rules } = await askQuietly("/?rules").catch(() => ({}));
+  if (!rules || shown !== rights.token || turn !== refreshFolderRules.turn) return;
+  rights.rules = rules.map(withShownText);
+  showFolderRules();
 }
 
 /** Returns the rule with the text that the page shows. A quota is described from its fields, because its `text` calls it a size. */
@@ -55,8 +77,7 @@ function withShownText(rule) {
 
 async function askForRights(shown, isNew) {
   // A host of an earlier release does not know the question. The page then tries everything.
-  const answer = await askForJSON("/?rules", { mayAsk: false, signal: AbortSignal.timeout(patienceMilliseconds) })
-    .catch((error) => (error.status === 401 && shown === "" ? { allowed: "none" } : {}));
+  const answer = await askQuietly("/?rules").catch((error) => (error.status === 401 && shown === "" ? { allowed: "none" } : {}));
   if (shown !== rights.token) return;
   Object.assign(rights, { grants: answer.allowed === undefined ? undefined : parseGrants(answer.allowed), rules: (answer.rules ?? []).map(withShownText) });
   byID("cluster-nav").hidden = shown !== "" && lacksStatus();

@@ -10,6 +10,8 @@ const values = {
   sort: { by: "name", isDescending: false },
   entries: [],
   folders: [],
+  /** The buckets' prefixes, if the top folder is shown. An empty bucket is in no listing. */
+  buckets: [],
   next: undefined,
   /** The rows that are ticked, by their key or prefix. */
   chosen: new Map(),
@@ -39,11 +41,39 @@ function openPrefix({ prefix, search, delimiter, sort }, count) {
 /** Lists from the first key on, until there are so many entries. What is shown stays until then. */
 async function loadValues(count = 1) {
   Object.assign(values, { entries: [], folders: [], next: undefined, error: undefined });
+  if (!isTopFolder()) values.buckets = [];
   forgetSearched();
   offerDeleted();
+  if (values.prefix !== "") refreshFolderRules();
   await loadMore(count, true);
   showLeftovers();
+  loadBuckets();
   if (values.search && !values.loading) searchBelow();
+}
+
+const isTopFolder = () => values.prefix === "" && values.delimiter === "/";
+
+async function loadBuckets() {
+  if (!isTopFolder()) return;
+  const shown = token.value;
+  const { names } = values.error ? { names: [] } : await askForBuckets().catch(() => ({ names: [] }));
+  const buckets = names.map((name) => `${name}/`);
+  if (!isTopFolder() || shown !== token.value || buckets.join() === values.buckets.join()) return;
+  values.buckets = buckets;
+  if (!values.loading) showValues();
+}
+
+/** The listed folders, and among them the buckets that have no values. */
+function shownFolders() {
+  if (values.buckets.length === 0) return values.folders;
+  const listed = new Set(values.folders.map((folder) => folder.slice(0, folder.indexOf("/") + 1)));
+  const empty = values.buckets.filter((bucket) => !listed.has(bucket)).sort();
+  const folders = [];
+  for (const folder of values.folders) {
+    while (empty.length > 0 && empty[0] < keyText(folder)) folders.push(empty.shift());
+    folders.push(folder);
+  }
+  return folders.concat(empty);
 }
 
 /** Lists the same again, as far as before. */
@@ -95,7 +125,7 @@ const rowID = (row) => row.prefix ?? row.key;
 
 /** All rows in order: folders first, then values. */
 function sortedRows() {
-  let [folders, entries] = [values.folders.map((prefix) => ({ prefix })), values.entries];
+  let [folders, entries] = [shownFolders().map((prefix) => ({ prefix })), values.entries];
   if (values.search) [folders, entries] = [foundRows(folders, "prefix"), foundRows(entries, "key")];
   const { by, isDescending } = values.sort;
   const measures = { size: (entry) => entry.size, time: (entry) => entry.time, type: (entry) => entry.type ?? "" };

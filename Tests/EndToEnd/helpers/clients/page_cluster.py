@@ -22,6 +22,7 @@ def admin(growing=None):
         if token := os.environ.get("KVNODE_TOKEN"):
             page.until_text("#token-dialog", "Enter an access key to continue.")
             page.type("#token-input", token + "\n")
+            page.until_text("header", "Logged in as main")
         page.until_text("#alarm-summary", "All is well: all 4 hosts answer")
         assert len(page.all("#hosts tr:not(.disk)")) == 4
         if growing:
