@@ -23,6 +23,8 @@ async function openDetails(key) {
     fill(byID("details-actions"), actions(entry));
     fill(byID("details-facts"), facts(entry));
     showCommands(key);
+    // The commands depend on what the node says about this client.
+    learnRights().then(() => signal.aborted || showCommands(key));
     const path = requestPath(key);
     const [owners] = await Promise.all([
       !isGuest() && askForJSON(`${path}?owners`, { signal }).catch((error) => ({ reason: error.message })),
@@ -90,6 +92,13 @@ function save(key, href) {
   document.body.append(link);
   link.click();
   link.remove();
+}
+
+/** Saves text or a blob as a file. */
+function saveBlob(key, contents) {
+  const address = URL.createObjectURL(new Blob([contents], { type: "application/octet-stream" }));
+  save(key, address);
+  setTimeout(() => URL.revokeObjectURL(address), 60_000);
 }
 
 /** Saves values as files. */

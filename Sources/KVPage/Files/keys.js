@@ -111,6 +111,11 @@ function shellKey(key) {
   return `$'${escaped.join("")}'`;
 }
 
+/** Whether the page's address also takes unencrypted requests. A node's port takes both kinds, unless TLS is required. */
+const acceptsNetcat = () => location.protocol === "http:" || `${rights.client.plain_port}` === (location.port || "443");
+
+const netcatRefusal = "This address needs TLS, which nc lacks.";
+
 /** The commands that fetch a value into a file, by tool; undefined if a tool cannot. */
 function fetchCommands(key, name = fileName(key)) {
   const { hostname, host, port, protocol, origin } = location;
@@ -129,7 +134,7 @@ function fetchCommands(key, name = fileName(key)) {
   const said = token.value ? `(echo "AUTH $KVNODE_TOKEN"; ${line})` : line;
   return {
     curl: `curl -f${dots}${authority}${bearer} -o ${file} ${shellWord(`${origin}/${key}`)}`,
-    nc: isOneWord && protocol === "http:" ? `${said} | nc ${node} ${number} > ${file}` : undefined,
+    nc: isOneWord && acceptsNetcat() ? `${said} | nc ${node} ${number} > ${file}` : undefined,
     kvctl: `KVNODE_NODES=${nodes} kvctl get -o ${file} ${isPrintable(key) ? "--" : "-e --"} ${isPrintable(key) ? shellKey(key) : key}`,
   };
 }

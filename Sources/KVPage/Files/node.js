@@ -32,6 +32,8 @@ function askForToken(reason) {
     const dialog = byID("token-dialog");
     const input = byID("token-input");
     byID("token-reason").textContent = printable(reason);
+    byID("token-warning").hidden = location.protocol !== "http:";
+    byID("token-https").href = `https://${location.host}${location.pathname}${location.hash}`;
     input.value = "";
     dialog.returnValue = "";
     dialog.addEventListener("close", () => {

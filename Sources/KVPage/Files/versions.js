@@ -52,9 +52,7 @@ async function downloadVersion({ key, version, size }) {
   if (!token.value) return save(key, location.origin + path);
   if (size > versionBytesMax) return tell("Download it with kvctl", [`kvctl get --version ${version} -o FILE -e -- ${key}`]);
   try {
-    const address = URL.createObjectURL(new Blob([await (await ask(path)).blob()], { type: "application/octet-stream" }));
-    save(key, address);
-    setTimeout(() => URL.revokeObjectURL(address), 60_000);
+    saveBlob(key, await (await ask(path)).blob());
   } catch (error) {
     tell("It cannot be downloaded", [error.message]);
   }
