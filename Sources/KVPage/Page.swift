@@ -18,7 +18,7 @@ package struct Page: Sendable {
     PackageResources.details_js, PackageResources.dialogs_js, PackageResources.jobs_js, PackageResources.moves_js,
     PackageResources.leftovers_js, PackageResources.resumable_js, PackageResources.uploads_js,
     PackageResources.drops_js, PackageResources.rights_js, PackageResources.buckets_js, PackageResources.rules_js,
-    PackageResources.access_js, PackageResources.versions_js,
+    PackageResources.setup_js, PackageResources.access_js, PackageResources.versions_js,
     PackageResources.page_js,
   ]
 

@@ -2,7 +2,7 @@
 
 const keyPresets = {
   "read,write,delete,list": "Read, write, delete and list", "read,list": "Read and list", "read,list,create": "Read, list and add new values",
-  status: "See the state of the cluster", all: "Everything, also rules and old versions",
+  status: "See the state of the cluster", all: "Everything, also rules, old versions and access keys",
 };
 
 async function refreshAccess() {
@@ -35,16 +35,18 @@ function grantsText({ allow, bucket }) {
 }
 
 async function createKey() {
+  await learnRights(true);
   // It is made once: a request that is repeated after a failure then adds the same key.
-  const secret = `kvnode_${hexadecimal(crypto.getRandomValues(new Uint8Array(32)))}`;
+  const secret = `kvnode_${hexadecimal(crypto.getRandomValues(new Uint8Array(16)))}`;
   const made = await fillIn("New access key", [
-    { name: "name", label: "Name", value: "", hint: "also its ID for S3" },
+    { name: "name", label: "Name", value: "", hint: "also its key ID for S3" },
     { name: "allow", label: "Allows", choices: keyPresets },
     { name: "bucket", label: "Only in the bucket", value: "", hint: "empty for all values" },
-    { name: "until", label: "Last day", value: "", type: "date" },
+    { name: "until", label: "Last day", value: "", type: "date", hint: "in UTC; empty for no end" },
+    location.protocol === "http:" && { warning: "This connection is not encrypted, and the new secret is sent over it." },
   ], "Create", async (wanted) => {
     const name = wanted.name.trim();
-    if (!/^[\w.-]+$/.test(name)) throw new RequestError(0, "the name may have letters, digits, '.', '_' and '-'");
+    if (!/^[\w.@+$~-]{1,64}$/.test(name)) throw new RequestError(0, "a name has 1 to 64 letters, digits and signs of . _ - @ + $ ~");
     if (wanted.until && wanted.until < agoText(0).slice(0, 10)) throw new RequestError(0, `${wanted.until} is over`);
     const words = [`${name}=sha256:${sha256(secret)}`, `s3:${secret}`, grantsText(wanted), wanted.until && `until=${wanted.until}`];
     await ask("/?tokens", { method: "PUT", body: `${words.filter(Boolean).join(" ")}\n` });
@@ -53,14 +55,14 @@ async function createKey() {
   if (!made) return;
   refreshAccess();
   const lacksBucket = made.bucket && await askS3(`/${made.bucket}`, "HEAD").then(() => false, ({ status }) => status === 404);
-  const remark = `The secret is not shown again.${lacksBucket ? ` S3 clients need the bucket ${made.bucket}, which does not exist yet.` : ""}`;
-  if (await question(`The secret of ${made.name}`, [secret], remark, "Copy", { isHarmless: true, refusal: "Close" })) await copyText(secret, "Secret copied");
+  showSetup(made.name, secret, lacksBucket ? `S3 clients need the bucket ${made.bucket}, which does not exist yet.` : "");
 }
 
 async function revokeKey({ name, allow, used }) {
   const lines = [`It allows ${allow}.`, used ? `It was last used ${dateText(used)}.` : "It was never used."];
+  if (name === rights.client.name) lines.push("You are logged in with it, and will be logged out.");
   if (!(await question(`Revoke ${name}?`, lines, "Its clients and its links are refused on all hosts at once. That cannot be undone.", "Revoke"))) return;
-  await administer(`${name} is revoked`, "The access key may not be revoked", () => ask(`/?tokens&name=${name}`, { method: "DELETE" }));
+  await administer(`${name} is revoked`, "The access key may not be revoked", () => ask(`/?tokens&name=${encodeURIComponent(name)}`, { method: "DELETE" }));
 }
 
 const hexadecimal = (bytes) => Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join("");

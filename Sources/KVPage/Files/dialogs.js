@@ -41,8 +41,9 @@ function showQuestion(title, lines, remark, answer, { field, value = "", isHarml
 /** A message with a button to close it. */
 const tell = (title, lines) => question(title, lines.slice(0, 20), lines.length > 20 ? `and ${countText(lines.length - 20)} more` : "");
 
-/** A checkbox, a choice or a line of text, with its label. */
-function formField({ name, label, value, hint, choices, type }) {
+/** A checkbox, a choice or a line of text, with its label; or a warning. */
+function formField({ name, label, value, hint, choices, type, warning }) {
+  if (warning) return element("p", { class: "warning" }, warning);
   const id = `field-${name}`;
   if (typeof value === "boolean") return element("label", { class: "field" }, element("input", { id, name, type: "checkbox", checked: value }), ` ${label}`);
   return element("label", { class: "field" }, label, hint && element("small", {}, ` ${hint}`), choices

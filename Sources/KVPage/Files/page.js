@@ -73,6 +73,7 @@ function listenToAdministration() {
   on("new-rules", "click", editOtherRules);
   on("reload-access", "click", refreshAccess);
   on("new-key", "click", createKey);
+  on("setup-close", "click", () => byID("setup-dialog").close());
 }
 
 function listenToListing() {

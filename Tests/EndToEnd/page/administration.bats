@@ -12,7 +12,7 @@ load ../helpers/lib/setups
 setup_file() {
   if [[ $SETUP != readme ]]; then return; fi
   prepare_cluster closed
-  export SECRET KVCTL KVNODE_CONFIG=$CLUSTER/node1.conf
+  export SECRET KVCTL HELPERS KVNODE_CONFIG=$CLUSTER/node1.conf
   start_cluster
   # The proxy has node 1's certificate.
   snippet docs/network.md 'HAProxy encrypted,' | sed "s|/etc/kvnode|$CLUSTER/node1|; s/site.pem/host.pem/" >haproxy.cfg
@@ -40,7 +40,9 @@ look() { timeout 850 /usr/bin/python3 "$HELPERS/clients/page_administration.py" 
 }
 
 @test "a value shows its writers, a link lasts as chosen at all hosts, and the line for curl works" {
-  echo "$SECRET" >admin.token
+  echo "$SECRET" >main.token
   cp "$CLUSTER/node1/authority.pem" .
   look value
 }
+
+@test "the settings of a new key work with the real tools, and are those that kvctl writes" { look settings; }

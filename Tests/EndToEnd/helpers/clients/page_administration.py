@@ -1,16 +1,18 @@
 #!/usr/bin/python3
 """Manages buckets, keys and rules with a browser: page_administration.py TEST, on the cluster of page/administration.bats"""
 import os
+import re
 import subprocess
 import sys
+from pathlib import Path
 
 from browser import Browser
 
 PROXY = "https://127.0.0.1:8444"
 
 
-def enter(width=1280, secret=os.environ["SECRET"], place="/#buckets"):
-    page = Browser(PROXY + place, width=width, arguments=["ignore-certificate-errors"])
+def enter(width=1280, secret=os.environ["SECRET"], place="/#buckets", origin=PROXY):
+    page = Browser(origin + place, width=width, downloads=".", arguments=["ignore-certificate-errors"])
     page.until_text("#token-dialog", "/etc/kvnode/admin.token")
     page.type("#token-input", secret + "\n")
     return page
@@ -35,7 +37,7 @@ def fill_in(page, **fields):
 
 def look(page):
     """Nothing may stick out sideways. SCREENSHOTS names a directory for pictures."""
-    assert page.run("return [document.documentElement, ...document.querySelectorAll('td.actions')].every((box) => box.scrollWidth <= box.clientWidth)")
+    assert page.run("return [document.documentElement, ...document.querySelectorAll('td.actions, dialog')].every((box) => box.scrollWidth <= box.clientWidth)")
     if folder := os.environ.get("SCREENSHOTS"):
         page.driver.save_screenshot(f"{folder}/{len(os.listdir(folder)):02}.png")
 
@@ -112,12 +114,13 @@ def keys(width):
         fill_in(page, name="main")
         page.until_text("#form-error", "TOKENS")
         fill_in(page, name=name, bucket="shop", until="2099-12-31")
-        page.until_text("#question-remark", "the bucket shop, which does not exist yet")
-        secret = page.text("#question-lines").strip()
+        page.until_text("#setup-remark", "the bucket shop, which does not exist yet")
+        secret = page.text("#setup-secret")
+        assert re.fullmatch("kvnode_[0-9a-f]{32}", secret), secret
         look(page)
-        page.click("#question-no")
+        page.click("#setup-close")
         page.until_text("#key-rows", "by main")
-        assert secret not in page.text("main")
+        page.until("the secret's removal", lambda: secret not in page.driver.page_source)
         own = ["--user", f"{name}:{secret}", "--request", "PUT", "--data", "x"]
         assert [status_of(f"{PROXY}/{key}", *own) for key in (f"shop/{name}", "other")] == [201, 403]
         assert status_of(f"{PROXY}/shop/a", *own, "--aws-sigv4", "aws:amz:us-east-1:s3", "-H", "x-amz-content-sha256: UNSIGNED-PAYLOAD") == 404
@@ -130,6 +133,39 @@ def keys(width):
         confirm(page, "#change-rows", f"key {name}\tallows" if int(width) > 700 else f"key {name}\nallows")
         assert status_of(f"{PROXY}/shop/{name}", *own) == 401
         look(page)
+
+
+def download(page, selector, name):
+    page.click(selector)
+    page.until(name, lambda: Path(name).exists() and Path(name).stat().st_size > 0)
+    return Path(name).read_text()
+
+
+def settings():
+    name, profile = "a+b$@example.org", "kvnode-a-b--example-org"
+    files = {"env": f"{profile}.env", "aws": f"{profile}-aws.conf", "rclone": f"{profile}-rclone.conf"}
+    authority = os.path.abspath("authority.pem")
+    kvctl("bucket", "new", "mail")
+    with enter(place="/#access", origin="https://127.0.0.1:7776") as page:
+        page.click("#new-key")
+        fill_in(page, name=name, bucket="mail")
+        page.until_text("#setup-name", name)
+        download(page, "#save-authority", "authority.pem")
+        page.all("#setup-path")[0].clear()
+        page.type("#setup-path", authority)
+        for tool, file in files.items():
+            assert download(page, f"#save-{tool}", file).strip() == page.text(f"#setup-{tool}").strip()
+            command = [os.environ["HELPERS"] + "/clients/try-settings", tool, file]
+            assert subprocess.run(command, stdout=subprocess.PIPE, check=True, timeout=100).stdout == b"mail\n"
+        secret = page.text("#setup-secret")
+        page.click("#setup-close")
+        page.click(f"[aria-label='Revoke {name}']")
+        page.click("#question-yes", "Revoke")
+        page.until_notice("is revoked")
+    saving = [f"--save-{tool}={tool}" for tool in files]
+    kvctl("access-key", "new", name, "--bucket=mail", "--secret-file=-", "--ca", authority, *saving, text=secret)
+    for tool, file in files.items():
+        assert Path(tool).read_text() == Path(file).read_text(), tool
 
 
 def value():
@@ -147,6 +183,7 @@ def value():
         link = page.run("return navigator.clipboard.readText()")
         assert 6 * 86400 < int(link.split("pass=")[1].split("-")[0]) - page.run("return Date.now() / 1000") <= 7 * 86400
         assert [status_of(link) for _ in range(4)] == [200] * 4
+        assert "This address needs TLS, which nc lacks." in page.text("#commands")
         commands = page.text("#command-settings") + "\n" + page.text("#commands pre")
         subprocess.run(["bash", "-euc", commands], check=True, timeout=100)
         with open("a.txt") as file:
