@@ -76,7 +76,9 @@ extension [AllowedOrigins] {
     guard let origin = head.fields["Origin"].map({ withoutDefaultPort($0.lowercased()) }) else { return nil }
     // Resumable uploads write with PATCH, which S3's rules cannot name.
     let method = head.intendedMethod == "PATCH" ? "PUT" : head.intendedMethod
-    let headers = head.isPreflight ? head.intendedHeaders.map { $0.lowercased() } : []
+    let headers = Set(head.isPreflight ? head.intendedHeaders.map { $0.lowercased() } : [])
+    // No request can have more headers, and each is compared with every pattern of every rule.
+    guard headers.count <= HTTPHeadLimits.fieldsMax else { return nil }
     // A request that claims to come from a node is parsed differently than the rule assumes, and may affect other keys.
     guard !headers.contains(PeerProtocol.nodeField.lowercased()) else { return nil }
     return first { rule in

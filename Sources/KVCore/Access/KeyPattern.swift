@@ -15,9 +15,9 @@ package struct KeyPattern: Hashable, Sendable {
   package static let emptySuffix = KeyPattern(checked: [])
 
   package let elements: [Element]
-  /// For each byte, the positions from which that byte advances the match. Bit `n` means that the first `n` elements
-  /// other than `*` have matched.
-  private var positionsByByte: [UInt8: UInt128] = [:]
+  /// The positions from which a byte advances the match: 16 entries for its low four bits, and 16 for its high four
+  /// bits. Both entries must have the position. Bit `n` means that the first `n` elements other than `*` have matched.
+  private var positionsByHalfByte = [UInt128](repeating: 0, count: 32)
   private var anyCharacterPositions: UInt128 = 0
   private var anyTextPositions: UInt128 = 0
   private var end: UInt128 = 1
@@ -32,7 +32,9 @@ package struct KeyPattern: Hashable, Sendable {
     self.elements = elements
     for element in elements {
       switch element {
-      case .byte(let byte): positionsByByte[byte, default: 0] |= end
+      case .byte(let byte):
+        positionsByHalfByte[Int(byte & 15)] |= end
+        positionsByHalfByte[16 + Int(byte >> 4)] |= end
       case .anyCharacter: anyCharacterPositions |= end
       case .anyText: anyTextPositions |= end
       }
@@ -44,7 +46,8 @@ package struct KeyPattern: Hashable, Sendable {
     var places: UInt128 = 1
     for byte in bytes {
       let continuesCharacter = byte & 0xC0 == 0x80
-      let passed = places & ((positionsByByte[byte] ?? 0) | (continuesCharacter ? 0 : anyCharacterPositions))
+      let literal = positionsByHalfByte[Int(byte & 15)] & positionsByHalfByte[16 + Int(byte >> 4)]
+      let passed = places & (literal | (continuesCharacter ? 0 : anyCharacterPositions))
       places = passed << 1 | places & (anyTextPositions | (continuesCharacter ? anyCharacterPositions << 1 : 0))
       if places == 0 { return false }
     }

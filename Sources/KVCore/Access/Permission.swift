@@ -79,8 +79,8 @@ package struct Grant: Sendable, Equatable {
   package let prefix: [UInt8]
   /// The pattern that the rest of the key must match, or nil to match anything. Only public rules have a pattern.
   private var pattern: KeyPattern?
-  /// Permissions and keys that are excluded from this grant.
-  private var exceptions: [Grant] = []
+  /// Whether the grant comes from a public rule, so that denials restrict it.
+  fileprivate var isPublic = false
 
   /// Traps if a permission that does not apply to keys is given a prefix.
   package init(_ permissions: Set<Permission>, prefix: [UInt8] = []) {
@@ -89,14 +89,14 @@ package struct Grant: Sendable, Equatable {
   }
 
   /// Creates the grant for the access that a public rule allows or a denial excludes.
-  init(_ access: PublicAccess, prefix: [UInt8], except exceptions: [Grant] = []) {
+  init(_ access: PublicAccess, prefix: [UInt8]) {
     self.init(access.permissions, prefix: prefix)
-    (pattern, self.exceptions) = (access.pattern, exceptions)
+    (pattern, isPublic) = (access.pattern, true)
   }
 
   fileprivate func covers(_ need: RequiredPermission) -> Bool {
     permissions.contains(need.permission) && need.keyOrPrefix.starts(with: prefix)
-      && pattern?.matches(need.keyOrPrefix.dropFirst(prefix.count)) != false && !exceptions.contains { $0.covers(need) }
+      && pattern?.matches(need.keyOrPrefix.dropFirst(prefix.count)) != false
   }
 
   private static func includingImplied(_ permissions: Set<Permission>) -> Set<Permission> {
@@ -154,12 +154,19 @@ package struct Grants: Sendable, Equatable, CustomStringConvertible {
       + "(read, create, write, delete, list, status, manage, purge or all)")
 
   private let grants: [Grant]
+  /// The permissions and keys that are excluded from the grants of public rules.
+  private var denials: [Grant] = []
 
   /// The prefixes of the grants that are confined to a prefix.
   package var prefixes: [[UInt8]] { grants.map(\.prefix).filter { !$0.isEmpty } }
 
   /// Combines grants. An operation is allowed if any one grant allows it.
   package init(_ grants: [Grant]) { self.grants = grants }
+
+  /// Combines the grants of public rules with the denials that restrict them.
+  init(_ grants: [Grant], except denials: [Grant]) {
+    (self.grants, self.denials) = (grants, grants.isEmpty ? [] : denials)
+  }
 
   /// Reads words such as `read,write:backup/`, separated by blanks; `none` stands alone.
   package init(parsing text: String) throws(SettingError) {
@@ -176,11 +183,14 @@ package struct Grants: Sendable, Equatable, CustomStringConvertible {
   }
 
   /// Returns the union of these grants and `other`.
-  package func adding(_ other: Grants) -> Grants { Grants(grants + other.grants) }
+  package func adding(_ other: Grants) -> Grants {
+    grants.isEmpty ? other : Grants(grants + other.grants, except: denials + other.denials)
+  }
 
-  /// Returns whether any grant satisfies `need`.
+  /// Returns whether any grant satisfies `need`. Each grant and each denial is evaluated at most once.
   package func permit(_ need: RequiredPermission) -> Bool {
-    grants.contains { $0.covers(need) }
+    if grants.contains(where: { !$0.isPublic && $0.covers(need) }) { return true }
+    return grants.contains { $0.isPublic && $0.covers(need) } && !denials.contains { $0.covers(need) }
   }
 
   /// Returns whether any grant gives `permission` for at least one key with the prefix.

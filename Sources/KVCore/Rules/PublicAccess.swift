@@ -1,7 +1,7 @@
 import KVHTTP
 
 /// The rule that grants permissions for a prefix to every client, without an access key.
-package struct PublicAccess: Equatable, Sendable {
+package struct PublicAccess: Hashable, Sendable {
   /// The permissions that can be granted to every client.
   package static let grantablePermissions: Set<Permission> = [.read, .create, .write, .delete, .list]
 

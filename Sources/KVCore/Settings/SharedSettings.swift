@@ -106,10 +106,19 @@ package struct SharedSettings: Equatable, Sendable {
 
   /// Returns whether every access key and all public access of `earlier` are still in effect.
   package func allowsAll(of earlier: SharedSettings) -> Bool {
-    self == earlier
-      || earlier.tokens.tokens.allSatisfy(tokens.tokens.contains)
-        && earlier.rules.allSatisfy { $0.publicAccess == nil || rules.contains($0) }
-        && rules.allSatisfy { $0.denial == nil || earlier.rules.contains($0) }
+    if self == earlier { return true }
+    let scopes = { (settings: SharedSettings, access: (PrefixRule) -> PublicAccess?) in
+      Set(settings.rules.compactMap { rule in access(rule).map { PublicScope(prefix: rule.prefix, access: $0) } })
+    }
+    let tokensByName = Dictionary(tokens.tokens.map { ($0.name, $0) }) { first, _ in first }
+    return earlier.tokens.tokens.allSatisfy { tokensByName[$0.name] == $0 }
+      && scopes(earlier, \.publicAccess).isSubset(of: scopes(self, \.publicAccess))
+      && scopes(self, \.denial).isSubset(of: scopes(earlier, \.denial))
+  }
+
+  private struct PublicScope: Hashable {
+    let prefix: [UInt8]
+    let access: PublicAccess
   }
 
   /// A description of the first few public prefixes; nil if there are none.
@@ -128,10 +137,9 @@ package struct SharedSettings: Equatable, Sendable {
     let denials = rules.compactMap { rule in
       rule.denial.flatMap { ofVersions || !$0.appliesToOldVersions ? Grant($0, prefix: rule.prefix) : nil }
     }
-    return Grants(
-      rules.compactMap { rule in
-        guard let access = rule.publicAccess, access.appliesToOldVersions == ofVersions else { return nil }
-        return Grant(access, prefix: rule.prefix, except: denials.filter { rule.overlaps($0.prefix) })
-      })
+    let grants = rules.compactMap { rule in
+      rule.publicAccess.flatMap { $0.appliesToOldVersions == ofVersions ? Grant($0, prefix: rule.prefix) : nil }
+    }
+    return Grants(grants, except: denials)
   }
 }

@@ -4,7 +4,7 @@ import KVHTTP
 /// The signed JSON policy that accompanies a form and restricts the values that its user may submit.
 package struct S3PostPolicy: Equatable, Sendable {
   /// A constraint on the value of one form field.
-  private struct Condition: Equatable {
+  private struct Condition: Hashable {
     let `operator`: String
     /// The field's name, in lower case.
     let name: String
@@ -52,7 +52,9 @@ package struct S3PostPolicy: Equatable, Sendable {
   /// Throws if the policy has expired, a condition fails, or the form has a field that no condition covers.
   package func check(_ form: S3Form, now: HTTPDate) throws(S3Error) {
     guard let expiration, now <= expiration else { throw Self.denied("Policy expired.") }
-    for condition in conditions where !condition.holds(for: form) {
+    // Each repeat of a condition would read its whole field again.
+    var checked: Set<Condition> = []
+    for condition in conditions where checked.insert(condition).inserted && !condition.holds(for: form) {
       throw Self.denied("Policy Condition failed: \(condition.description)")
     }
     let covered = Self.exemptFields.union(conditions.map(\.name))

@@ -5,7 +5,7 @@ import KVHTTP
 /// accepted.
 struct PolicyStatement {
   /// An action of S3 that a policy may name.
-  struct Action {
+  struct Action: Hashable {
     /// The permission that the action requires; nil if allowing the action grants nothing.
     let permission: Permission?
     var isAboutBucket = false
@@ -66,18 +66,22 @@ struct PolicyStatement {
       try read(condition)
     }
     let named = try resources.map { resource throws(S3Error) in try keys(ofResource: resource) }.joined()
-    let ofBucket = named.contains(nil) ? listablePrefixes ?? [PolicyKeys(prefix: bucket.prefix)] : []
+    let ofBucket = Self.distinct(named.contains(nil) ? listablePrefixes ?? [PolicyKeys(prefix: bucket.prefix)] : [])
+    let ofObjects = Self.distinct(named.compactMap(\.self))
+    // Repeated actions add no clauses, so the number of clauses is proportional to the length of the statement.
+    var seen: Set<Action> = []
     for name in names {
-      let count = clauses.count
-      for action in try actions(named: name) {
-        clauses += (action.isAboutBucket ? ofBucket : named.compactMap(\.self)).map {
-          Clause(name: name, action: action, keys: $0)
-        }
-      }
-      guard clauses.count > count else {
-        throw .malformedPolicy("\(name.quoted) applies to no Resource of its statement")
+      let actions = try actions(named: name).filter { !($0.isAboutBucket ? ofBucket : ofObjects).isEmpty }
+      guard !actions.isEmpty else { throw .malformedPolicy("\(name.quoted) applies to no Resource of its statement") }
+      for action in actions where seen.insert(action).inserted {
+        clauses += (action.isAboutBucket ? ofBucket : ofObjects).map { Clause(name: name, action: action, keys: $0) }
       }
     }
+  }
+
+  private static func distinct<Element: Hashable>(_ elements: [Element]) -> [Element] {
+    var seen: Set<Element> = []
+    return elements.filter { seen.insert($0).inserted }
   }
 
   private static func checkIsForEveryone(_ members: [String: PolicyValue]) throws(S3Error) {

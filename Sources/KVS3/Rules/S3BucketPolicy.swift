@@ -15,21 +15,27 @@ package struct S3BucketPolicy: Equatable, Sendable {
   /// Parses a policy. Each Deny must restrict something that the policy or the `present` rules allow, or already be
   /// among those rules, so that a policy that was read can always be put back.
   package init(_ text: [UInt8], for bucket: S3BucketRules, present: [PrefixRule] = []) throws(S3Error) {
-    guard text.count <= Self.bytesMax else { throw .malformedPolicy("it has more than \(Self.bytesMax) bytes") }
     self.text = text
     let statements = try Self.statements(text, bucket)
     let (allowed, denials) = (statements.filter { !$0.isDenial }.flatMap(\.clauses), statements.filter(\.isDenial))
-    let staying = present.filter { !(bucket.contains($0) && $0.isFromBucketPolicy) }
+    let staying = present.filter { $0.overlaps(bucket.prefix) && !(bucket.contains($0) && $0.isFromBucketPolicy) }
+    let open = PolicyAccessIndex(allowed.compactMap(\.access) + staying.flatMap { PolicyAccess.all(of: $0.publicAccess, $0) })
+    let presentDenials = Set(present.filter(bucket.contains).flatMap { PolicyAccess.all(of: $0.denial, $0) })
     // In S3, a Deny also applies to access keys. Reject one that has no effect here, since its author may rely on that.
     for denied in denials.map(\.clauses) {
-      let carves = denied.contains { allowed.contains(where: $0.restricts) || staying.contains(where: $0.restricts) }
-      let stored = denied.filter(\.makesRule)
-      if carves || !stored.isEmpty && stored.allSatisfy({ present.contains(where: $0.isDenied) }) { continue }
+      if denied.compactMap(\.access).contains(where: open.isRestricted) { continue }
+      let stored = denied.filter(\.makesRule).compactMap(\.access)
+      if !stored.isEmpty, presentDenials.isSuperset(of: stored) { continue }
       throw .unsupportedPolicy(
         "a Deny takes nothing out of what is public; limit an access key with kvctl access-key new NAME --prefix PREFIX"
       )
     }
     rules = try Self.rules(allowed, isDenial: false) + Self.rules(denials.flatMap(\.clauses), isDenial: true)
+  }
+
+  /// Returns whether the text is a valid policy that results in no rule. This is cheaper than translating it.
+  package static func hasNoEffect(_ text: [UInt8], on bucket: S3BucketRules) -> Bool {
+    (try? statements(text, bucket))?.allSatisfy { !$0.clauses.contains(where: \.makesRule) } ?? false
   }
 
   /// The policy without its rules about old versions, for hosts that do not support them.
@@ -50,22 +56,22 @@ package struct S3BucketPolicy: Equatable, Sendable {
   private static func rules(_ clauses: [PolicyStatement.Clause], isDenial: Bool) throws(S3Error)
     -> [PrefixRule]
   {
-    let wholes = clauses.filter { !$0.action.isPart }
+    let wholes = PolicyAccessIndex(clauses.filter { !$0.action.isPart }.compactMap(\.access))
     var found: [(keys: PolicyKeys, access: PublicAccess)] = []
+    var positions: [Bool: [PolicyKeys: Int]] = [:]
     for clause in clauses {
       guard let permission = clause.action.permission else { continue }
       let isOfVersions = clause.action.isOfVersions
-      guard !clause.action.isPart || isDenial && isOfVersions || wholes.contains(where: { $0.includes(clause) }) else {
+      guard !clause.action.isPart || isDenial && isOfVersions || wholes.includes(permission, for: clause.keys) else {
         throw .unsupportedPolicy("\(clause.name.quoted) needs \(permission.actionOfS3) for the same keys")
       }
       guard clause.makesRule else { continue }
-      if let index = found.firstIndex(where: {
-        $0.keys == clause.keys && $0.access.appliesToOldVersions == isOfVersions
-      }) {
+      if let index = positions[isOfVersions]?[clause.keys] {
         found[index].access.permissions.insert(permission)
       } else {
         var access = PublicAccess([permission])
         (access.pattern, access.appliesToOldVersions) = (clause.keys.pattern, isOfVersions)
+        positions[isOfVersions, default: [:]][clause.keys] = found.count
         found.append((clause.keys, access))
       }
     }
@@ -75,6 +81,7 @@ package struct S3BucketPolicy: Equatable, Sendable {
   }
 
   private static func statements(_ text: [UInt8], _ bucket: S3BucketRules) throws(S3Error) -> [PolicyStatement] {
+    guard text.count <= bytesMax else { throw .malformedPolicy("it has more than \(bytesMax) bytes") }
     let document: PolicyValue
     do throws(JSONError) { document = try PolicyValue(parsing: text) } catch { throw .malformedPolicy("\(error)") }
     guard let members = document.nonEmptyMembers, let statements = document.members?["Statement"] else {
@@ -94,31 +101,8 @@ package struct S3BucketPolicy: Equatable, Sendable {
 extension PolicyStatement.Clause {
   fileprivate var makesRule: Bool { action.permission != nil && (!action.isPart || action.isOfVersions) }
 
-  /// Returns whether this clause, which must grant a whole permission, covers the permission and all keys of `other`.
-  fileprivate func includes(_ other: Self) -> Bool { implies(other.action.permission) && keys.contains(other.keys) }
-
-  /// Returns whether this Deny clause may restrict the Allow clause `allowed`.
-  fileprivate func restricts(_ allowed: Self) -> Bool {
-    action.permission != nil && implies(allowed.action.permission) && keys.overlaps(allowed.keys)
-      && (!action.isOfVersions || allowed.action.isOfVersions)
-  }
-
-  /// Returns whether this Deny clause may restrict a public rule, such as that of an ACL.
-  fileprivate func restricts(_ rule: PrefixRule) -> Bool {
-    guard let access = rule.publicAccess, !action.isOfVersions || access.appliesToOldVersions else { return false }
-    return rule.overlaps(keys.prefix) && access.permissions.contains(where: implies)
-  }
-
-  fileprivate func isDenied(by rule: PrefixRule) -> Bool {
-    guard let denial = rule.denial, let permission = action.permission else { return false }
-    return (rule.prefix, denial.pattern, denial.appliesToOldVersions) == (
-      keys.prefix, keys.pattern, action.isOfVersions
-    )
-      && denial.permissions.contains(permission)
-  }
-
-  private func implies(_ other: Permission?) -> Bool {
-    action.permission == other || action.permission?.implied.contains { $0 == other } == true
+  fileprivate var access: PolicyAccess? {
+    action.permission.map { PolicyAccess(kind: .init(permission: $0, isOfVersions: action.isOfVersions), keys: keys) }
   }
 }
 

@@ -70,10 +70,11 @@ extension S3BucketRules {
   /// Replaces the bucket's origin rules; nil removes them.
   package func setCORS(_ cors: S3CORS?, in settings: inout SharedSettings) throws(S3Error) {
     let present = all(in: settings).filter { $0.origins != nil }
+    let byID = Dictionary(present.map { (corsID(of: $0), $0) }) { first, _ in first }
     var rules = cors?.rules ?? []
     for (index, rule) in rules.enumerated() {
       guard let id = rule.name, id.hasPrefix(Self.kvctlIDPrefix) else { continue }
-      guard let old = present.first(where: { corsID(of: $0) == id }) else { throw Self.staleID(id) }
+      guard let old = byID[id] else { throw Self.staleID(id) }
       rules[index] = PrefixRule(prefix: old.prefix, rule.effect)
     }
     settings.replaceRules(where: { contains($0) && $0.origins != nil }, by: rules)

@@ -45,6 +45,12 @@ extension S3Buckets {
     async throws(ExchangeError) -> Response
   {
     let rules = exchange.rules
+    // Without `manage`, a client may only repeat the current state.
+    if !mayManage(exchange, at: client), document != exchange.cluster.settings.policyTexts[exchange.bucket],
+      !S3BucketPolicy.hasNoEffect(document, on: rules)
+    {
+      try await checkMayManage(exchange, at: client)
+    }
     var policy = try mappingFailures { () throws(S3Error) in
       try S3BucketPolicy(document, for: rules, present: exchange.cluster.settings.rules)
     }

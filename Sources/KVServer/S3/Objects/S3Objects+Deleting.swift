@@ -103,19 +103,16 @@ extension S3Objects {
       try S3Deletions(try XMLDocument.s3(controls.document), bucket: exchange.bucket, controls)
     }
     let hasVersioning = exchange.versioning != nil
-    let objects = wanted.objects.map { object in
-      if object.error != nil { return object }
-      if object.hasEmptyVersion, hasVersioning { return object.failing(Self.emptyVersion) }
-      if case .number? = object.versionName, !hasVersioning { return object.failing(S3Error(.noSuchVersion)) }
-      let permission: Permission = hasVersioning && object.version != nil ? .purge : .delete
-      let need = RequiredPermission(permission, keyOrPrefix: S3Name.object(object.key, in: exchange.bucket).bytes)
-      let mayDelete = access.permits(need, to: exchange.caller, at: client, exchange.cluster.access)
-      let holder = exchange.caller.name.map { "the access key \($0)" } ?? "a client without an access key"
-      return mayDelete ? object : object.failing(S3Error(.accessDenied, "\(holder) lacks \(permission) permission"))
+    var objects: [S3DeleteResult] = []
+    var timeSlice = TimeSlice()
+    for object in wanted.objects {
+      objects.append(refusal(ofDeleting: object, exchange, at: client).map(object.failing) ?? object)
+      // Each key may be compared with hundreds of wildcards, so let other connections run in between.
+      await timeSlice.moved(object.key.count)
     }
     try await catalog.checkBucket(exchange)
     // Handle each key's entries sequentially: concurrent changes of one key would only preempt each other.
-    let outcomes = await S3Deletions.positionsByKey(objects).requestEach { positions in
+    let outcomes = await S3Deletions.positionsByKey(objects).requestEach { [objects] positions in
       var results: [(Int, S3DeleteResult)] = []
       for position in positions {
         results.append((position, await self.delete(objects[position], hasVersioning, exchange)))
@@ -125,6 +122,23 @@ extension S3Objects {
     var results = objects
     for outcome in outcomes { for (position, result) in try outcome.get() { results[position] = result } }
     return .xml(S3DeleteResult.document(results, isQuiet: wanted.isQuiet))
+  }
+
+  /// Returns the reason why one entry of a DeleteObjects request is not carried out, if there is one.
+  private func refusal(ofDeleting object: S3DeleteResult, _ exchange: S3Exchange, at client: borrowing Client)
+    -> S3Error?
+  {
+    if let error = object.error { return error }
+    let hasVersioning = exchange.versioning != nil
+    if object.hasEmptyVersion, hasVersioning { return Self.emptyVersion }
+    if case .number? = object.versionName, !hasVersioning { return S3Error(.noSuchVersion) }
+    let permission: Permission = hasVersioning && object.version != nil ? .purge : .delete
+    let need = RequiredPermission(permission, keyOrPrefix: S3Name.object(object.key, in: exchange.bucket).bytes)
+    guard access.permits(need, to: exchange.caller, at: client, exchange.cluster.access) else {
+      let holder = exchange.caller.name.map { "the access key \($0)" } ?? "a client without an access key"
+      return S3Error(.accessDenied, "\(holder) lacks \(permission) permission")
+    }
+    return nil
   }
 
   private func delete(_ object: S3DeleteResult, _ hasVersioning: Bool, _ exchange: S3Exchange) async -> S3DeleteResult {
