@@ -7,21 +7,21 @@ package struct HTTPQuery: Equatable, Sendable {
     package let value: [UInt8]
   }
 
-  /// The maximum number of parameters. A query with more is an error.
+  /// The default limit for the number of parameters. A query with more is an error.
   package static let parametersMax = 32
 
   /// The parameters in order; empty ones are left out.
   package let parameters: [Parameter]
 
   /// Parses a query. A nil query has no parameters.
-  package init(_ query: [UInt8]?) throws(HTTPSyntaxError) {
+  package init(_ query: [UInt8]?, countMax: Int = parametersMax) throws(HTTPSyntaxError) {
     var parameters: [Parameter] = []
     for part in (query ?? []).split(separator: UInt8(ascii: "&")) {
       let pair = part.split(separator: UInt8(ascii: "="), maxSplits: 1, omittingEmptySubsequences: false)
       let name = PrintableText.escape(try Self.decoded(pair[0]))
       parameters.append(Parameter(name: name, value: pair.count > 1 ? try Self.decoded(pair[1]) : []))
-      guard parameters.count <= Self.parametersMax else {
-        throw .bad("the query has more than \(Self.parametersMax) parameters")
+      guard parameters.count <= countMax else {
+        throw .bad("the query has more than \(countMax) parameters")
       }
     }
     self.parameters = parameters

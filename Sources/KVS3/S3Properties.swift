@@ -34,6 +34,8 @@ package struct S3Properties: Equatable, Sendable {
   package var importMark: ImportMark?
   /// The name of the client that stored the object.
   package var owner: String?
+  /// In a version that a temporary access key wrote: `parent/session`.
+  package var session: String?
   /// In a bucket record: the bucket's PublicAccessBlock.
   package var publicAccessBlock: S3PublicAccessBlock?
   package var tags: [S3Tags.Tag] = []
@@ -51,17 +53,17 @@ package struct S3Properties: Equatable, Sendable {
     }
   }
 
-  /// Returns the encoded text, of at most `bytesMax` bytes. To make it fit, the parts' checksums are omitted first,
-  /// then their sizes.
+  /// Returns the encoded text, of at most `bytesMax` bytes. To make it fit, the session is omitted first, then the
+  /// parts' checksums, then their sizes.
   package func encoded(bytesMax: Int = bytesMax) throws(S3Error) -> String {
-    for (hasChecksums, hasSizes) in [(true, true), (false, true), (false, false)] {
-      let text = text(hasChecksums: hasChecksums, hasSizes: hasSizes)
-      if text.count <= bytesMax { return HTTPFields.text(text[...]) }
+    for omitted in 0...3 {
+      let text = text(hasSession: omitted < 1, hasChecksums: omitted < 2, hasSizes: omitted < 3)
+      if text.count <= max(bytesMax, 0) { return HTTPFields.text(text[...]) }
     }
     throw S3Error(.metadataTooLarge, "the metadata and tags have too many bytes together")
   }
 
-  private func text(hasChecksums: Bool, hasSizes: Bool) -> [UInt8] {
+  private func text(hasSession: Bool, hasChecksums: Bool, hasSizes: Bool) -> [UInt8] {
     var pairs: [(String, String?)] = [
       ("etag", tag), ("upload", uploadID), ("count", partCount.map { "\($0)" }), ("owner", owner),
       ("replaced", replacedValueID), ("algorithm", hasMD5Checksum ? "MD5" : nil), ("stated", statedDigests),
@@ -69,6 +71,7 @@ package struct S3Properties: Equatable, Sendable {
       ("block", publicAccessBlock.map { "\($0.bits)" }), ("locks", pendingLockRuleName),
       ("retention", lock.retention.map { "\($0.mode.s3Name),\($0.untilMilliseconds)" }),
       ("hold", lock.hasLegalHold ? "ON" : nil), (ImportMark.name, importMark?.description),
+      ("session", hasSession ? session : nil),
     ]
     if hasSizes, !partSizes.isEmpty { pairs.append(("parts", Self.runLengthEncoded(partSizes))) }
     if hasChecksums, !partChecksums.isEmpty { pairs.append(("sums", partChecksums.joined(separator: ","))) }
@@ -119,6 +122,7 @@ package struct S3Properties: Equatable, Sendable {
     case "upload": uploadID = value
     case "count": partCount = Int(decimalDigits: value)
     case "owner": owner = value
+    case "session": session = value
     case ImportMark.name: importMark = ImportMark(value)
     case "block": publicAccessBlock = Int(decimalDigits: value).map(S3PublicAccessBlock.init(bits:))
     case "locks": pendingLockRuleName = value

@@ -74,7 +74,7 @@ extension Operation {
 /// A set of permissions for the keys that begin with a prefix.
 package struct Grant: Sendable, Equatable {
   /// The permitted operations; not empty.
-  package let permissions: Set<Permission>
+  package fileprivate(set) var permissions: Set<Permission>
   /// The prefix of the keys that the grant covers; empty for all keys.
   package let prefix: [UInt8]
   /// The pattern that the rest of the key must match, or nil to match anything. Only public rules have a pattern.
@@ -185,6 +185,13 @@ package struct Grants: Sendable, Equatable, CustomStringConvertible {
   /// Returns the union of these grants and `other`.
   package func adding(_ other: Grants) -> Grants {
     grants.isEmpty ? other : Grants(grants + other.grants, except: denials + other.denials)
+  }
+
+  /// Returns the grants without a permission that no other one implies.
+  package func removing(_ permission: Permission) -> Grants {
+    var remaining = grants
+    for index in remaining.indices { remaining[index].permissions.remove(permission) }
+    return Grants(remaining.filter { !$0.permissions.isEmpty }, except: denials)
   }
 
   /// Returns whether any grant satisfies `need`. Each grant and each denial is evaluated at most once.

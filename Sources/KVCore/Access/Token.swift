@@ -103,8 +103,11 @@ package struct Day: Sendable, Equatable, CustomStringConvertible {
     startSeconds = start.secondsSince1970
   }
 
+  /// The first second of the next day.
+  package var end: HTTPDate { HTTPDate(secondsSince1970: startSeconds + 86_400) }
+
   /// Returns whether the day has ended at `now`.
-  package func isOver(at now: HTTPDate) -> Bool { now.secondsSince1970 >= startSeconds + 86_400 }
+  package func isOver(at now: HTTPDate) -> Bool { now >= end }
 
   /// The day in the syntax that `init(parsing:)` accepts.
   package var description: String { String(HTTPDate(secondsSince1970: startSeconds).timestamp.prefix(10)) }

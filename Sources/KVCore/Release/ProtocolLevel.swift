@@ -18,7 +18,7 @@ package struct ProtocolLevel: Hashable, Sendable {
     case sizes
     case longTransfers
     case temporaryKeep, followerDetails
-    case sessionNames, foreignKeyIDs
+    case foreignKeyIDs
 
     /// The first level that has the feature.
     package var level: ProtocolLevel {
@@ -36,7 +36,7 @@ package struct ProtocolLevel: Hashable, Sendable {
       case .sizes: ProtocolLevel(12)
       case .longTransfers: ProtocolLevel(13)
       case .temporaryKeep, .followerDetails: ProtocolLevel(14)
-      case .sessionNames, .foreignKeyIDs: ProtocolLevel(15)
+      case .foreignKeyIDs: ProtocolLevel(15)
       }
     }
   }

@@ -8,12 +8,15 @@ package struct AdministrativeChange: Equatable, Sendable {
     package static let unknown = Author(tokenName: nil, address: nil, host: "")
 
     package let tokenName: String
+    /// The session of a temporary key. It is only logged: the history has no place for it.
+    package let sessionName: String
     package let address: String
     /// The host that received the request.
     package let host: String
 
-    package init(tokenName: String?, address: String?, host: String) {
+    package init(tokenName: String?, sessionName: String? = nil, address: String?, host: String) {
       (self.tokenName, self.address, self.host) = (tokenName ?? "", address ?? "", host)
+      self.sessionName = sessionName ?? ""
     }
   }
 

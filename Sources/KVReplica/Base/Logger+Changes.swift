@@ -9,6 +9,7 @@ extension Logger {
     where !text.isEmpty {
       fields[name] = "\(text)"
     }
+    if !author.sessionName.isEmpty { fields["session"] = "\(Token.masked(author.sessionName))" }
     notice("\(Token.masked(change.line))", metadata: fields)
   }
 

@@ -27,7 +27,7 @@ package struct S3Answer {
   /// response.
   package func httpResponse(_ response: Response, now: HTTPDate) -> Response {
     var (head, text) = headAndBody(response, now: now)
-    head.fields.append("x-amz-request-id", requestID)
+    head.fields.append(request?.action == .tokenService ? "x-amzn-RequestId" : "x-amz-request-id", requestID)
     return .written(head, text)
   }
 
@@ -62,6 +62,9 @@ package struct S3Answer {
   private func headAndBody(_ error: S3Error) -> (HTTPResponseHead, [UInt8]) {
     var fields: HTTPFields = ["Content-Type": "application/xml", "x-amz-id-2": nodeName]
     if error.status == 503 { fields.append("Retry-After", "1") }
+    if request?.action == .tokenService {
+      return (HTTPResponseHead(status: error.status, fields: fields), STSDocuments(requestID: requestID).error(error))
+    }
     if error.status == 405 {
       fields.append(
         "Allow", error.details[.deleteMarkerField] == nil ? "GET, HEAD, PUT, POST, DELETE, OPTIONS" : "DELETE")

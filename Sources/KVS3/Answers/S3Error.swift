@@ -24,7 +24,7 @@ package struct S3Error: Error, Equatable, Sendable, CustomStringConvertible {
 
   /// Returns the XML body of the error response. `resource` is the requested path.
   package func document(resource: String, requestID: String, nodeName: String) -> [UInt8] {
-    XMLWriter.document("Error", hasNamespace: false) { writer in
+    XMLWriter.document("Error", namespace: nil) { writer in
       writer.element("Code", code.rawValue)
       writer.element("Message", message)
       for name in Detail.allCases where !name.isField { if let text = details[name] { writer.element(name, text) } }
@@ -44,10 +44,12 @@ package struct S3Error: Error, Equatable, Sendable, CustomStringConvertible {
     case contentSHA256Mismatch = "XAmzContentSHA256Mismatch"
     case entityTooLarge = "EntityTooLarge"
     case entityTooSmall = "EntityTooSmall"
+    case expiredToken = "ExpiredToken"
     case incompleteBody = "IncompleteBody"
     case insufficientStorage = "InsufficientStorage"
     case internalError = "InternalError"
     case invalidAccessKeyID = "InvalidAccessKeyId"
+    case invalidAction = "InvalidAction"
     case invalidArgument = "InvalidArgument"
     case invalidBucketName = "InvalidBucketName"
     case invalidBucketState = "InvalidBucketState"
@@ -61,10 +63,12 @@ package struct S3Error: Error, Equatable, Sendable, CustomStringConvertible {
     case invalidRetentionPeriod = "InvalidRetentionPeriod"
     case invalidStorageClass = "InvalidStorageClass"
     case invalidTag = "InvalidTag"
+    case invalidToken = "InvalidToken"
     case invalidURI = "InvalidURI"
     case keyTooLong = "KeyTooLongError"
     case malformedPOSTRequest = "MalformedPOSTRequest"
     case malformedPolicy = "MalformedPolicy"
+    case malformedPolicyDocument = "MalformedPolicyDocument"
     case malformedXML = "MalformedXML"
     case maxPostPreDataLengthExceeded = "MaxPostPreDataLengthExceededError"
     case metadataTooLarge = "MetadataTooLarge"
@@ -86,6 +90,7 @@ package struct S3Error: Error, Equatable, Sendable, CustomStringConvertible {
     case objectLockConfigurationNotFound = "ObjectLockConfigurationNotFoundError"
     case operationAborted = "OperationAborted"
     case ownershipControlsNotFound = "OwnershipControlsNotFoundError"
+    case packedPolicyTooLarge = "PackedPolicyTooLarge"
     case preconditionFailed = "PreconditionFailed"
     case quotaExceeded = "QuotaExceeded"
     case replicationConfigurationNotFound = "ReplicationConfigurationNotFoundError"
@@ -95,6 +100,7 @@ package struct S3Error: Error, Equatable, Sendable, CustomStringConvertible {
     case serviceUnavailable = "ServiceUnavailable"
     case signatureDoesNotMatch = "SignatureDoesNotMatch"
     case slowDown = "SlowDown"
+    case validationError = "ValidationError"
   }
 }
 
@@ -122,7 +128,8 @@ extension S3Error.Code {
       .entityTooLarge, .entityTooSmall, .incompleteBody, .invalidArgument, .invalidBucketName, .invalidDigest,
       .invalidLocationConstraint, .invalidPart, .invalidPartOrder, .invalidPolicyDocument, .invalidRequest,
       .invalidStorageClass, .invalidTag, .invalidURI, .keyTooLong, .malformedPOSTRequest, .malformedPolicy,
-      .malformedXML, .maxPostPreDataLengthExceeded, .metadataTooLarge, .requestTimeout, .invalidRetentionPeriod:
+      .malformedXML, .maxPostPreDataLengthExceeded, .metadataTooLarge, .requestTimeout, .invalidRetentionPeriod,
+      .expiredToken, .invalidAction, .invalidToken, .malformedPolicyDocument, .packedPolicyTooLarge, .validationError:
       400
     }
   }
@@ -168,7 +175,8 @@ extension S3Error.Code {
     case .authorizationHeaderMalformed, .authorizationQueryParametersError, .invalidArgument, .invalidDigest,
       .invalidLocationConstraint, .invalidPolicyDocument, .invalidRequest, .invalidStorageClass, .invalidTag,
       .malformedPOSTRequest, .malformedPolicy, .maxPostPreDataLengthExceeded, .metadataTooLarge, .operationAborted,
-      .invalidBucketState, .invalidRetentionPeriod:
+      .invalidBucketState, .invalidRetentionPeriod, .expiredToken, .invalidAction, .invalidToken,
+      .malformedPolicyDocument, .packedPolicyTooLarge, .validationError:
       "The request is not valid."
     }
   }

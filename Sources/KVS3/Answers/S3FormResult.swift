@@ -58,7 +58,7 @@ package struct S3FormResult: Equatable, Sendable {
   }
 
   private var document: [UInt8] {
-    XMLWriter.document("PostResponse", hasNamespace: false) { writer in
+    XMLWriter.document("PostResponse", namespace: nil) { writer in
       writer.element("Location", location)
       writer.element("Bucket", bucket)
       writer.element("Key", String(decoding: key, as: UTF8.self))

@@ -23,15 +23,17 @@ package struct XMLWriter: Sendable {
 
   private init() {}
 
-  /// The namespace of all documents but errors.
-  private static let namespace = " xmlns=\"http://s3.amazonaws.com/doc/2006-03-01/\""
+  package enum Namespace: String {
+    case s3 = "http://s3.amazonaws.com/doc/2006-03-01/"
+    case tokenService = "https://sts.amazonaws.com/doc/2011-06-15/"
+  }
 
-  /// Returns a document with the given root element. Error documents have no namespace.
+  /// Returns a document with the given root element. S3's error documents have no namespace.
   package static func document(
-    _ root: Name, hasNamespace: Bool = true, _ content: (inout XMLWriter) -> Void = { _ in }
+    _ root: Name, namespace: Namespace? = .s3, _ content: (inout XMLWriter) -> Void = { _ in }
   ) -> [UInt8] {
     var writer = XMLWriter()
-    writer.open(root, hasNamespace ? namespace : "")
+    writer.open(root, namespace.map { " xmlns=\"\($0.rawValue)\"" } ?? "")
     content(&writer)
     writer.close(root)
     return writer.bytes

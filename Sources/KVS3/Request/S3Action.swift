@@ -52,6 +52,9 @@ package enum S3Action: Equatable, Sendable {
   /// Sets a canned ACL such as `private`. If `canned` is nil, the ACL is in the body.
   case putACL(canned: String?)
 
+  /// A call of the Security Token Service, which names its action in its parameters: `STSRequest`.
+  case tokenService
+
   /// An S3 feature that kvnode does not implement.
   case notImplemented(String, header: String? = nil)
 }

@@ -67,6 +67,9 @@ package struct S3ActionProfile: Equatable, Sendable {
   /// The profile of `S3Action.notImplemented`, whose handler only reports an error.
   static let notImplemented = S3ActionProfile(requirement: .checkedByHandler, publicUse: .currentVersion, traits: [])
 
+  /// The profile of `S3Action.tokenService`, whose handler verifies the signature once it has the body.
+  static let tokenService = S3ActionProfile(requirement: .checkedByHandler, publicUse: .never, traits: [])
+
   package func has(_ trait: Traits) -> Bool { traits.contains(trait) }
 }
 
@@ -97,7 +100,8 @@ extension S3Action {
     case .listBuckets, .createBucket, .headBucket, .deleteBucket, .bucketSetting, .putBucketSetting,
       .deleteBucketSetting, .getBucketTagging, .putBucketTagging, .deleteBucketTagging, .deleteObjects, .putObject,
       .postObject, .deleteObject, .objectAttributes, .getObjectTagging, .putObjectTagging, .deleteObjectTagging,
-      .getLock, .putLock, .createUpload, .listParts, .listUploads, .getACL, .putACL, .notImplemented:
+      .getLock, .putLock, .createUpload, .listParts, .listUploads, .getACL, .putACL, .tokenService,
+      .notImplemented:
       S3Operands()
     }
   }

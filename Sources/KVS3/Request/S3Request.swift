@@ -41,6 +41,11 @@ package struct S3Request: Equatable, Sendable {
       throw S3Error(
         .notImplemented, "MinIO's admin API is not implemented; use kvctl access-key and kvctl status")
     }
+    if STSRequest.isAddressed(by: head, isBucketHost: host != nil) {
+      (bucket, hostBucket, key, version, expectedOwner) = (nil, nil, nil, nil, nil)
+      (action, profile, hasEmptyVersion) = (.tokenService, .tokenService, false)
+      return
+    }
     hostBucket = host
     (bucket, key) = try Self.resource(head.target, host)
     expectedOwner = head.fields["x-amz-expected-bucket-owner"]
@@ -65,6 +70,7 @@ package struct S3Request: Equatable, Sendable {
     if head.fields.hasFieldOfS3 || head.hasFormBody || head.fields.contains(prefix: "amz-sdk-") { return true }
     if let authorization = head.fields["Authorization"], S3Authorization.isScheme(authorization) { return true }
     if hasS3UserAgent(head) || head.method == "POST" && head.target.asksToDelete { return true }
+    if head.method == "POST", STSRequest.isAddressed(by: head, isBucketHost: false) { return true }
     return head.target.isSigned || head.target.asksForS3 || head.target.asksForVersionsOfBucket
       || head.method == "GET" && head.target.isListObjectsV1
   }

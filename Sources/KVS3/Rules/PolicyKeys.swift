@@ -15,7 +15,7 @@ struct PolicyKeys: Hashable {
     throws(S3Error)
   {
     let parsed: PolicyPattern
-    do throws(PolicyPattern.Unsupported) {
+    do throws(UnsupportedPolicy) {
       parsed = try PolicyPattern(text, hasVariables: hasVariables, hasWildcards: hasWildcards)
     } catch {
       throw .unsupportedPolicy(error.reason)

@@ -2,25 +2,20 @@ import KVCore
 
 /// A text with the wildcards `*` and `?`, as policies write resources, actions and the values of conditions.
 struct PolicyPattern: Sendable {
-  /// The reason why a text is not a supported pattern.
-  struct Unsupported: Error {
-    let reason: String
-  }
-
   /// The text before the first wildcard.
   private(set) var literal: [UInt8] = []
   /// The pattern for what follows `literal`; nil if anything may follow.
   let rest: KeyPattern?
 
   /// Parses a pattern. If `hasVariables` is true, `${*}` is a literal asterisk, and other variables are unsupported.
-  init(_ text: ArraySlice<UInt8>, hasVariables: Bool, hasWildcards: Bool = true) throws(Unsupported) {
+  init(_ text: ArraySlice<UInt8>, hasVariables: Bool, hasWildcards: Bool = true) throws(UnsupportedPolicy) {
     var (unread, elements) = (text, [KeyPattern.Element]())
     var quoted: String { String(decoding: text, as: UTF8.self).quoted }
     while let byte = unread.popFirst() {
       var element = KeyPattern.Element.byte(byte)
       if hasVariables, byte == UInt8(ascii: "$"), unread.first == UInt8(ascii: "{") {
         let escaped = "*?$".utf8.first { unread.dropFirst().starts(with: [$0, UInt8(ascii: "}")]) }
-        guard let escaped else { throw Unsupported(reason: "\(quoted) has a variable") }
+        guard let escaped else { throw UnsupportedPolicy("\(quoted) has a variable") }
         (element, unread) = (.byte(escaped), unread.dropFirst(3))
       } else if hasWildcards, byte == UInt8(ascii: "*") || byte == UInt8(ascii: "?") {
         element = byte == UInt8(ascii: "*") ? .anyText : .anyCharacter
@@ -36,7 +31,7 @@ struct PolicyPattern: Sendable {
       return
     }
     guard let pattern = KeyPattern(elements) else {
-      throw Unsupported(reason: "\(quoted) has more than \(KeyPattern.lengthMax) bytes after its first wildcard")
+      throw UnsupportedPolicy("\(quoted) has more than \(KeyPattern.lengthMax) bytes after its first wildcard")
     }
     rest = pattern
   }

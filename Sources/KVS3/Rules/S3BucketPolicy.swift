@@ -5,7 +5,6 @@ import KVHTTP
 package struct S3BucketPolicy: Equatable, Sendable {
   /// The maximum size of a policy, as in S3.
   package static let bytesMax = 20 << 10
-  fileprivate static let version = "2012-10-17"
 
   /// The policy exactly as the client wrote it, because tools compare what they read back with what they wrote.
   package let text: [UInt8]
@@ -19,7 +18,8 @@ package struct S3BucketPolicy: Equatable, Sendable {
     let statements = try Self.statements(text, bucket)
     let (allowed, denials) = (statements.filter { !$0.isDenial }.flatMap(\.clauses), statements.filter(\.isDenial))
     let staying = present.filter { $0.overlaps(bucket.prefix) && !(bucket.contains($0) && $0.isFromBucketPolicy) }
-    let open = PolicyAccessIndex(allowed.compactMap(\.access) + staying.flatMap { PolicyAccess.all(of: $0.publicAccess, $0) })
+    let open = PolicyAccessIndex(
+      allowed.compactMap(\.access) + staying.flatMap { PolicyAccess.all(of: $0.publicAccess, $0) })
     let presentDenials = Set(present.filter(bucket.contains).flatMap { PolicyAccess.all(of: $0.denial, $0) })
     // In S3, a Deny also applies to access keys. Reject one that has no effect here, since its author may rely on that.
     for denied in denials.map(\.clauses) {
@@ -82,18 +82,9 @@ package struct S3BucketPolicy: Equatable, Sendable {
 
   private static func statements(_ text: [UInt8], _ bucket: S3BucketRules) throws(S3Error) -> [PolicyStatement] {
     guard text.count <= bytesMax else { throw .malformedPolicy("it has more than \(bytesMax) bytes") }
-    let document: PolicyValue
-    do throws(JSONError) { document = try PolicyValue(parsing: text) } catch { throw .malformedPolicy("\(error)") }
-    guard let members = document.nonEmptyMembers, let statements = document.members?["Statement"] else {
-      throw .malformedPolicy("it has no Statement")
-    }
-    if let other = members.keys.sorted().first(where: { !["Version", "Id", "ID", "Statement"].contains($0) }) {
-      throw .malformedPolicy("it cannot have \(other.quoted)")
-    }
-    let stated = members["Version"].map { $0.text ?? "" }
-    guard [nil, version, "2008-10-17"].contains(stated) else { throw .malformedPolicy("its Version is not \(version)") }
-    return try statements.values.map { value throws(S3Error) in
-      try PolicyStatement(value, for: bucket, hasVariables: stated == version)
+    let document = try PolicyDocument(text)
+    return try document.statements.map { value throws(S3Error) in
+      try PolicyStatement(value, for: bucket, hasVariables: document.hasVariables)
     }
   }
 }
@@ -131,7 +122,7 @@ extension S3BucketRules {
     let statements = all(in: settings).filter(\.isFromBucketPolicy).flatMap(statements)
     guard !statements.isEmpty else { throw S3Error(.noSuchBucketPolicy) }
     var policy = JSONObject()
-    policy.add("Version", S3BucketPolicy.version)
+    policy.add("Version", PolicyDocument.version)
     policy.add("Statement", [statement("Allow", ["s3:GetBucketLocation"], on: bucket)] + statements)
     return policy.bytes
   }

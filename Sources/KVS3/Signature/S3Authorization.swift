@@ -3,6 +3,19 @@ import KVHTTP
 
 /// An AWS signature version 4, from the Authorization header or from the query of a presigned URL.
 package struct S3Authorization: Equatable, Sendable {
+  /// The service for which a request is signed.
+  package enum Service: Equatable, Sendable {
+    case s3
+    /// A request to STS states no payload hash, so it can be verified only once its body has arrived.
+    case tokenService(bodySHA256: [UInt8])
+
+    fileprivate var name: String { self == .s3 ? "s3" : "sts" }
+
+    fileprivate var payloadText: String? {
+      if case .tokenService(let digest) = self { Hexadecimal.digits(digest) } else { nil }
+    }
+  }
+
   /// The access key that the request claims, unverified until `verify` succeeds.
   package let accessKey: String
   /// Whether the signature is part of a presigned URL.
@@ -35,20 +48,20 @@ package struct S3Authorization: Equatable, Sendable {
   static func isVersion2Scheme(_ text: String) -> Bool { text.utf8.span.startsIgnoringCase(with: version2Scheme) }
 
   /// Parses the request's signature. Returns nil if it has no version 4 signature.
-  package init?(_ head: HTTPRequestHead) throws(S3Error) {
+  package init?(_ head: HTTPRequestHead, for service: Service = .s3) throws(S3Error) {
     let query = try S3Query(head.target)
     let isPresigned = query.contains("X-Amz-Algorithm") || query.contains("X-Amz-Signature")
     guard let text = head.fields["Authorization"], Self.isScheme(text) else {
       guard isPresigned else { return nil }
-      try self.init(presigned: query, head)
+      try self.init(presigned: query, head, service)
       return
     }
     guard !isPresigned else { throw S3Error(.invalidRequest, "both the URL and a field have a signature") }
     guard !Self.isVersion2Scheme(text) else { return nil }
-    try self.init(field: text, head)
+    try self.init(field: text, head, service)
   }
 
-  private init(field text: String, _ head: HTTPRequestHead) throws(S3Error) {
+  private init(field text: String, _ head: HTTPRequestHead, _ service: Service) throws(S3Error) {
     let code = S3Error.Code.authorizationHeaderMalformed
     var parameters: [(name: ArraySlice<UInt8>, value: ArraySlice<UInt8>)] = []
     for part in Array(text.utf8).dropFirst(Self.algorithm.utf8.count).components(separatedBy: HTTPByte.comma)
@@ -66,14 +79,14 @@ package struct S3Authorization: Equatable, Sendable {
     guard let date = try S3Date(head) else {
       throw S3Error(.accessDenied, "a signed request needs a valid x-amz-date or Date")
     }
-    let payload = head.fields[S3Payload.field]
+    let payload = service.payloadText ?? head.fields[S3Payload.field]
     // Without this header, the signed payload hash is known only if the body is empty.
     guard payload != nil || Self.hasNoBody(head) else {
       throw S3Error(.invalidRequest, "\(S3Payload.field) is missing")
     }
     try self.init(
       credential: credential, date: date, fields: fields, signature: signature, code: code, expirySeconds: nil,
-      payload: payload ?? S3Payload.emptyText)
+      payload: payload ?? S3Payload.emptyText, service)
   }
 
   private static func hasNoBody(_ head: HTTPRequestHead) -> Bool {
@@ -81,7 +94,7 @@ package struct S3Authorization: Equatable, Sendable {
     return framing == BodyFraming.none || framing == .length(0)
   }
 
-  private init(presigned query: S3Query, _ head: HTTPRequestHead) throws(S3Error) {
+  private init(presigned query: S3Query, _ head: HTTPRequestHead, _ service: Service) throws(S3Error) {
     let code = S3Error.Code.authorizationQueryParametersError
     guard query["X-Amz-Algorithm"] == Self.algorithm, let credential = query["X-Amz-Credential"],
       let fields = query["X-Amz-SignedHeaders"], let signature = query["X-Amz-Signature"]
@@ -100,16 +113,17 @@ package struct S3Authorization: Equatable, Sendable {
     try self.init(
       credential: ArraySlice(credential.utf8), date: date, fields: ArraySlice(fields.utf8),
       signature: ArraySlice(signature.utf8), code: code,
-      expirySeconds: expiry, payload: payload ?? S3Payload.unsignedText)
+      expirySeconds: expiry, payload: service.payloadText ?? payload ?? S3Payload.unsignedText, service)
   }
 
   private init(
     credential: ArraySlice<UInt8>, date: S3Date, fields: ArraySlice<UInt8>, signature: ArraySlice<UInt8>,
     code: S3Error.Code,
-    expirySeconds: Int?, payload: String
+    expirySeconds: Int?, payload: String, _ service: Service
   ) throws(S3Error) {
-    guard let (accessKey, scope) = S3Scope.parse(credential, on: date) else {
-      throw S3Error(code, "the Credential is not access-key/\(date.timestamp.prefix(8))/region/s3/aws4_request")
+    guard let (accessKey, scope) = S3Scope.parse(credential, on: date, service: service.name) else {
+      throw S3Error(
+        code, "the Credential is not access-key/\(date.timestamp.prefix(8))/region/\(service.name)/aws4_request")
     }
     signedFields = fields.components(separatedBy: HTTPByte.semicolon).filter { !$0.isEmpty }
     guard (1...HTTPHeadLimits.fieldsMax).contains(signedFields.count) else {
@@ -219,16 +233,18 @@ struct S3Date: Equatable {
   }
 }
 
-/// The scope of a signing key: a day, a region and the S3 service.
+/// The scope of a signing key: a day, a region and a service.
 struct S3Scope: Equatable {
-  /// `day/region/s3/aws4_request`.
+  /// Such as `day/region/s3/aws4_request`.
   let text: String
 
   /// Parses `key/day/region/s3/aws4_request`, where the key may contain slashes. Returns nil if it is malformed or its
   /// day is not that of `date`.
-  static func parse(_ credential: ArraySlice<UInt8>, on date: S3Date) -> (accessKey: String, scope: S3Scope)? {
+  static func parse(_ credential: ArraySlice<UInt8>, on date: S3Date, service: String = "s3") -> (
+    accessKey: String, scope: S3Scope
+  )? {
     let words = credential.components(separatedBy: HTTPByte.slash)
-    guard words.count >= 5, words[words.count - 2].equals("s3"), words[words.count - 1].equals("aws4_request")
+    guard words.count >= 5, words[words.count - 2].equals(service), words[words.count - 1].equals("aws4_request")
     else { return nil }
     let day = words[words.count - 4]
     guard day.span.compared(to: date.timestamp.utf8.span.extracting(first: 8)) == 0 else { return nil }

@@ -4,6 +4,7 @@ import KVDialect
 import KVHTTP
 import KVLinux
 import KVReplica
+import KVS3
 import KVWire
 import Synchronization
 
@@ -14,7 +15,7 @@ final class AccessControl: Sendable {
   private let failedCallers = Mutex(FailedCallers())
   /// The key that signs passes if the hosts share no secret. Such passes are not valid on other nodes, nor on this node
   /// after a restart.
-  private let ownKey = [UInt8].random(count: 32)
+  let ownKey = [UInt8].random(count: 32)
   /// Nil if only the configuration counts.
   private let settings: SettingsExchange?
 
@@ -26,46 +27,6 @@ final class AccessControl: Sendable {
     let credential = client.credentials?.credential ?? .none
     if case .pass(let pass) = credential { return caller(pass, cluster) }
     return Self.caller(credential, certifiedAs: client.body.stream.clientName, cluster.access)
-  }
-
-  /// Identifies the holder of a pass. The caller may only read the pass's value, and only while the issuing access key
-  /// may.
-  private func caller(_ pass: ReadPass, _ cluster: Cluster) -> Caller {
-    guard let token = cluster.access.tokens.token(named: pass.accessKeyName) else {
-      return .unknown(reason: ReadPass.invalidSignatureMessage)
-    }
-    let flaw = pass.rejectionReason(at: .now) { code, text in
-      passKeys(of: token, cluster).contains { areEqualInConstantTime(HMACSHA256.code(text, key: $0), code) }
-    }
-    if let flaw { return .unknown(reason: flaw) }
-    let grants =
-      token.grants.permit(RequiredPermission(.read, keyOrPrefix: pass.key))
-      ? Grants([Grant([.read], prefix: pass.key)]) : .none
-    return Self.holder(of: Token(name: token.name, digest: token.digest, grants: grants, until: token.until))
-  }
-
-  /// Issues a pass to the value for a client that may read it. An anonymous client needs no pass and receives none.
-  func issueReadPass(to key: Key, for caller: Caller, seconds: Int = ReadPass.lifetimeSeconds, _ cluster: Cluster)
-    -> Response
-  {
-    var object = JSONObject()
-    if case .holder(let token) = caller {
-      let pass = ReadPass(to: key, for: token.name, now: .now, seconds: seconds) {
-        HMACSHA256.code($0, key: passKeys(of: token, cluster)[0])
-      }
-      object.add(ReadPass.parameter, pass.text)
-      object.add("until", pass.until.timestamp)
-    }
-    return .json(object.bytes)
-  }
-
-  /// Returns the HMAC keys for an access key's passes; the first one signs. They are derived from the access key's
-  /// hash, which all hosts have and which is removed together with the access key.
-  private func passKeys(of token: Token, _ cluster: Cluster) -> [[UInt8]] {
-    let configured = cluster.configuration.access
-    let isHashPublic = configured.isTokensFilePublic && configured.tokens.token(named: token.name) != nil
-    let secrets = cluster.configuration.cluster.secret?.keys ?? [isHashPublic ? ownKey : []]
-    return secrets.map { token.digest + $0 }
   }
 
   /// Identifies the caller on the admin port.
@@ -90,9 +51,9 @@ final class AccessControl: Sendable {
     }
   }
 
-  static func holder(of token: Token) -> Caller {
+  static func holder(of token: Token, _ session: Session? = nil) -> Caller {
     guard let day = token.until, day.isOver(at: .now) else {
-      return .holder(of: token)
+      return .holder(of: token, session)
     }
     return .unknown(reason: "the token \(token.name) was good until \(day)")
   }
@@ -164,13 +125,21 @@ final class AccessControl: Sendable {
     if needs.isEmpty, access.checksPermissions, caller.name == nil, anonymous == .none {
       throw .refused(Failure(.unauthorized, "\(subject()): a token is needed", code: .accessKeyRequired))
     }
-    if case .holder(let token) = caller { settings?.copy.noteUse(of: token) }
+    if let token = caller.token { settings?.copy.noteUse(of: token) }
     guard let settings, cluster.usesSettings, !settings.isConfirmed,
       !StaleAccessPolicy(caller: caller, isOwnHost: client.isOnOwnHost, cluster: cluster, settings: settings).allows(
         needs)
     else { return }
     let reason = "\(cluster.topology.hostName) reaches too few hosts to know whether access keys and rules have changed"
     throw .refused(Failure(.unavailable, "\(subject()): \(reason)", outcome: WriteOutcome.none))
+  }
+
+  /// Throws if the client's address or the lack of encryption rules out any request, whoever the caller is.
+  func checkConnection(_ subject: String, of client: borrowing Client, _ cluster: Cluster) throws(ExchangeError) {
+    if let failure = refusalOfAddress(subject, isPeer: false, client, cluster) { throw .refused(failure) }
+    if cluster.configuration.tls.required != .no, !client.body.stream.isEncrypted {
+      throw .refused(.notEncrypted(subject))
+    }
   }
 
   /// Returns the refusal for a request under an unknown host name, if any. A site that has pointed its own name at this
@@ -193,8 +162,9 @@ final class AccessControl: Sendable {
   /// because their names may be meant as secrets.
   func grants(of caller: Caller, at client: borrowing Client, _ cluster: Cluster) -> Grants {
     let access = cluster.configuration.access
-    guard case .holder(let token) = caller else { return access.anonymousGrants(isOwnHost: client.isOnOwnHost) }
-    return token.grants.adding(access.grantsForEveryClient)
+    guard let token = caller.token else { return access.anonymousGrants(isOwnHost: client.isOnOwnHost) }
+    let grants = token.grants.adding(access.grantsForEveryClient)
+    return caller.session == nil ? grants : grants.removing(.manage)
   }
 
   /// Returns whether the client has the permission in `need`. Without access settings, every client has it.
@@ -219,7 +189,7 @@ final class AccessControl: Sendable {
   ) throws(ExchangeError) {
     guard access.checksPermissions else { return }
     let anonymous = access.anonymousGrants(isOwnHost: client.isOnOwnHost)
-    let held = if case .holder(let token) = caller { [token.grants, access.grantsForEveryClient] } else { [anonymous] }
+    let held = if let token = caller.token { [token.grants, access.grantsForEveryClient] } else { [anonymous] }
     if held.contains(where: { $0.permitAny(need.permission, below: need.keyOrPrefix) }) { return }
     if let failure = Self.refusal(of: need, subject, caller, anonymous, access) { throw .refused(failure) }
   }
@@ -247,7 +217,7 @@ final class AccessControl: Sendable {
       await throttle(stream.peer?.address)
       return Failure(.unauthorized, "\(subject): \(reason)", code: .accessKeyRejected)
     }
-    if case .holder(let token) = caller { settings?.copy.noteUse(of: token) }
+    if let token = caller.token { settings?.copy.noteUse(of: token) }
     return Self.refusal(of: need, subject, caller, access.anonymous ?? .none, access)
   }
 
@@ -258,7 +228,10 @@ final class AccessControl: Sendable {
   ) -> Failure? {
     // The message names `write`, because no client needs to be told about the lesser `create` permission.
     let permission = need.permission == .create ? .write : need.permission
-    if case .holder(let token) = caller {
+    if let token = caller.token {
+      if permission == .manage, caller.session != nil {
+        return Failure(.forbidden, "\(subject()): a temporary key never has manage permission", code: .permissionDenied)
+      }
       // An access key needs no permission of its own for anything that every client may do.
       if token.grants.permit(need) || access.grantsForEveryClient.permit(need) { return nil }
       return Failure(

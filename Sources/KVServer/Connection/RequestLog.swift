@@ -102,17 +102,16 @@ struct RequestLabels: Sendable {
   /// The node to which the request is routed, if that is another node.
   let peer: String?
   private let request: Request?
-  /// The name of the access key that the request presented, if any.
-  private let token: String?
+  private let caller: Caller
 
   /// Creates the labels for a gateway client's request about a value.
-  init(_ operation: Operation, _ key: Key?, token: String?) {
-    (self.operation, peer, self.token) = (operation.rawValue, nil, token)
+  init(_ operation: Operation, _ key: Key?, _ caller: Caller) {
+    (self.operation, peer, self.caller) = (operation.rawValue, nil, caller)
     request = key.map { .value(ValueRequest(operation, $0)) }
   }
 
   init(_ arrival: Client.Arrival, _ route: Topology.Route, _ caller: Caller) {
-    token = caller.name
+    self.caller = caller
     guard case .request(let request) = arrival else {
       (operation, peer, self.request) = ("NONE", nil, nil)
       return
@@ -153,7 +152,8 @@ struct RequestLabels: Sendable {
       fields["key"] = "\(Token.masked(PrintableText.escape(request.keyOrPrefix)))"
     }
     if let peer { fields["peer"] = "\(peer)" }
-    if let token { fields["token"] = "\(token)" }
+    if let token = caller.name { fields["token"] = "\(token)" }
+    if let session = caller.session { fields["session"] = "\(Token.masked(session.name))" }
     if let mark = request.relayMark { fields["relayed_by"] = "\(mark.node)" }
     return fields
   }

@@ -27,6 +27,7 @@ extension S3Gateway {
     let conditions = try await S3Condition(upload.head).fields(for: upload.key, values)
     var properties = S3Properties()
     if let tagging = form["tagging"] {
+      try upload.checkSessionPolicy(allows: [upload.policyRequest("PutObjectTagging")])
       properties.tags = try mappingFailures { () throws(S3Error) in try S3Tags(try XMLDocument.s3(tagging)).tags }
     }
     var wrapped = S3FormBody(decoder, file, byteCounts)
@@ -70,9 +71,10 @@ extension S3Gateway {
       var (caller, isSigned, byteCounts) = (exchange.caller, exchange.isSigned, ClosedRange<Int>?.none)
       if let authorization = try S3FormAuthorization(form) {
         if exchange.cluster.access.hasTokens {
-          let (token, secret) = try Self.signer(authorization.accessKey, exchange.cluster)
-          try authorization.verify(secret: secret, Self.hashes)
-          (caller, isSigned) = (AccessControl.holder(of: token), true)
+          let signer = try S3Signer(
+            authorization.accessKey, sessionToken: form[SessionToken.field]?[...].text, exchange.cluster)
+          try authorization.verify(secret: signer.secret, Self.hashes)
+          (caller, isSigned) = (signer.caller, true)
         }
         let policy = try S3PostPolicy(authorization.policy)
         try policy.check(form, now: .now)
@@ -85,7 +87,7 @@ extension S3Gateway {
         arrival, request, caller, at: exchange.address, .unsigned, seed: nil, isSigned: isSigned, exchange.cluster)
       return (upload, byteCounts)
     } catch {
-      await delayResponse(client, after: error)
+      await access.delayResponse(to: client, after: error)
       throw ExchangeError(error)
     }
   }

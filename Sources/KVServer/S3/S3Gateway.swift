@@ -49,17 +49,12 @@ final class S3Gateway: Sendable {
         if case .completeUpload(let id) = exchange.request.action { completed = exchange.upload(id) }
         return try await sender.send(answer, to: &client)
       case .failure(let error):
-        await delayResponse(client, after: error)
+        await access.delayResponse(to: client, after: error)
         throw ExchangeError(error)
       }
     }
     // Run on the connection's task, so that MaxConnections= bounds this work and a stopping node waits for it.
     if let completed { await uploads.removeParts(of: completed) }
-  }
-
-  /// Delays the response to an authentication failure, as for other dialects, to slow down the guessing of secrets.
-  func delayResponse(_ client: borrowing Client, after error: S3Error) async {
-    if [.invalidAccessKeyID, .signatureDoesNotMatch].contains(error.code) { await access.throttle(client.ipAddress) }
   }
 
   /// Authorizes the request, and returns it with any condition that the caller's permissions impose.
@@ -70,6 +65,7 @@ final class S3Gateway: Sendable {
     let needs =
       exchange.isAboutRules && buckets.mayManage(exchange, at: client) ? [exchange.managePermission] : exchange.needs
     try await access.check(needs, exchange.subject, from: exchange.caller, at: client, exchange.cluster)
+    try exchange.checkSessionPolicy()
     try checkOverrides(exchange, at: client)
     try exchange.checkFollowerFence()
     if !exchange.mayBePublic {
@@ -149,8 +145,13 @@ final class S3Gateway: Sendable {
   {
     if let reason = exchange.head.fields.unsupportedUpload { throw ExchangeError(S3Error(.notImplemented, reason)) }
     if exchange.request.action == .postObject { return try await postObject(exchange, from: &client) }
+    if exchange.request.action == .tokenService {
+      return Answer(try await TokenService(access: access, logger: record.logger).answer(to: exchange, of: &client))
+    }
     let exchange = try await authorize(exchange, at: client)
-    if access.dependsOnRules(exchange.needs, exchange.caller, at: client, exchange.cluster) {
+    if exchange.hidesLocksFromSession
+      || access.dependsOnRules(exchange.needs, exchange.caller, at: client, exchange.cluster)
+    {
       client.restrictResponseToPublic()
     }
     try buckets.checkAccessList(exchange)
@@ -219,7 +220,7 @@ final class S3Gateway: Sendable {
     case .getACL: try await buckets.accessList(exchange)
     case .putACL(let canned): try await buckets.changeAccess(to: canned, exchange, document, at: client)
     case .getObject, .headObject, .putObject, .postObject, .copyObject, .uploadPart, .copyPart, .completeUpload,
-      .notImplemented:
+      .tokenService, .notImplemented:
       preconditionFailure("these are served elsewhere")
     }
   }
@@ -231,6 +232,10 @@ final class S3Gateway: Sendable {
     let (access, address) = (cluster.access, client.ipAddress)
     do throws(S3Error) {
       let request = try arrival.request.get()
+      // The signature of an STS call covers its body, so `TokenService` verifies it.
+      if request.action == .tokenService {
+        return .success(S3Exchange(arrival, request, .anonymous, at: address, .unsigned, seed: nil, cluster))
+      }
       guard let signature = try S3Signature(arrival.signedHead) else {
         let payload = try S3Payload(unsigned: arrival.signedHead)
         return .success(
@@ -240,24 +245,14 @@ final class S3Gateway: Sendable {
       guard access.hasTokens else {
         return .success(S3Exchange(arrival, request, .anonymous, at: address, signature.payload, seed: nil, cluster))
       }
-      let (token, secret) = try Self.signer(signature.accessKey, cluster)
-      let seed = try signature.verify(secret: secret, arrival.signedHead, of: request, now: .now, Self.hashes)
-      let caller = AccessControl.holder(of: token)
+      let signer = try S3Signer(signature.accessKey, sessionToken: arrival.signedHead.sessionToken, cluster)
+      let seed = try signature.verify(secret: signer.secret, arrival.signedHead, of: request, now: .now, Self.hashes)
       return .success(
-        S3Exchange(arrival, request, caller, at: address, signature.payload, seed: seed, isSigned: true, cluster))
+        S3Exchange(arrival, request, signer.caller, at: address, signature.payload, seed: seed, isSigned: true, cluster)
+      )
     } catch {
       return .failure(error)
     }
-  }
-
-  /// Returns the access key with the given name, and its signing secret.
-  static func signer(_ accessKey: String, _ cluster: Cluster) throws(S3Error) -> (Token, secret: String) {
-    guard let token = cluster.access.tokens.token(named: accessKey), let secret = token.signingSecret
-    else {
-      throw cluster.failureIfNotJoined("S3").map { S3Error($0) }
-        ?? S3Error(.invalidAccessKeyID, details: [.accessKey: accessKey])
-    }
-    return (token, secret)
   }
 }
 
@@ -266,20 +261,7 @@ extension RequestLabels {
   fileprivate init(_ arrival: S3Arrival, _ exchange: Result<S3Exchange, S3Error>) {
     let operation = Operation(method: arrival.head.method) ?? .put
     let key = (try? arrival.head.target.keyBytes()).flatMap { try? Key($0) }
-    let caller = (try? exchange.get())?.caller
-    self.init(operation, key, token: caller?.name)
-  }
-}
-
-extension AccessControl {
-  /// Refuses what only a public rule would allow.
-  func checkWithoutRules(_ needs: [RequiredPermission], _ exchange: S3Exchange, at client: borrowing Client)
-    throws(ExchangeError)
-  {
-    if let failure = refusalOfUnknownHostName([], exchange.caller, client, exchange.cluster) { throw .refused(failure) }
-    let configured = exchange.cluster.configuration.access
-    guard !needs.allSatisfy({ permits($0, to: exchange.caller, at: client, configured) }) else { return }
-    throw ExchangeError(S3Error(.accessDenied, "\(exchange.subject): only the objects of the bucket are public"))
+    self.init(operation, key, (try? exchange.get())?.caller ?? .anonymous)
   }
 }
 

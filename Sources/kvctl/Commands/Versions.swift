@@ -30,6 +30,9 @@ struct Versions: ParsableCommand {
   @Flag(name: .shortAndLong, help: "Show sizes with units, such as 1.5 MiB.")
   var humanReadable = false
 
+  @Flag(help: "Show the session of a temporary access key that wrote a version. This costs a request per version.")
+  var sessions = false
+
   @OptionGroup var nodeOptions: NodeOptions
   @OptionGroup(visibility: .private) var progress: ProgressOption
   @OptionGroup var json: JSONOption
@@ -46,18 +49,24 @@ struct Versions: ParsableCommand {
         : VersionListRequest(of: try KeyText.key(key, isEncoded: isEncoded))
       let nodes = try nodeOptions.load()
       let text = VersionsText(isJSON: json.isOn, isEncoded: isEncoded, isHumanReadable: humanReadable)
-      try Runtime.run { () async throws(CommandError) in try await Self.list(request, nodes, text) }
+      try Runtime.run { [sessions] () async throws(CommandError) in
+        try await Self.list(request, nodes, text, showsSessions: sessions)
+      }
     }
   }
 
-  private static func list(_ request: VersionListRequest, _ nodes: Nodes, _ text: VersionsText)
+  private static func list(_ request: VersionListRequest, _ nodes: Nodes, _ text: VersionsText, showsSessions: Bool)
     async throws(CommandError)
   {
     let output = try StandardOutput()
-    let listing = VersionListing([request], nodes)
+    let sessions = VersionSessions(nodes: nodes, connections: ConnectionCache(nodes))
+    let listing = VersionListing([request], nodes, connections: sessions.connections)
     let isForPeople = Terminal.isStandardOutput && !text.isJSON
     var (text, hasNames) = (text, false)
-    while let versions = try await listing.next() {
+    while var versions = try await listing.next() {
+      for index in versions.indices where showsSessions {
+        versions[index].session = try await sessions.session(of: versions[index])
+      }
       if !hasNames, versions.contains(where: { $0.writer != nil }) {
         (text.writers, hasNames) = (await writers(nodes), true)
       }

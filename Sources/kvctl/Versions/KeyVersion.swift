@@ -15,6 +15,8 @@ struct KeyVersion: Equatable, Sendable {
   var contentType: String?
   /// The `VersionWriter` of the access key that wrote the version.
   var writer: String?
+  /// `parent/session`, if a temporary access key wrote the version and `VersionSessions` was asked.
+  var session: String?
   var isCurrent = false
   /// Whether the version is a delete marker.
   var isMarker = false

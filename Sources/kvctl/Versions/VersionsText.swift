@@ -26,7 +26,7 @@ struct VersionsText: Sendable {
     count += 1
     if isJSON { return "\(count == 1 ? Self.opening : ",")\(json(version))" }
     let size = version.isMarker ? "-" : isHumanReadable ? Quantity.bytes(version.byteCount) : "\(version.byteCount)"
-    let writer = version.writer.map { writers[$0] ?? Self.printable($0) } ?? "-"
+    let writer = version.session.map(Self.printable) ?? version.writer.map { writers[$0] ?? Self.printable($0) } ?? "-"
     let key = isEncoded ? version.key.encodedText : "\(version.key)"
     return Self.line(["\(version.name)", "\(version.time)", size, Self.state(version), writer, key])
   }
@@ -59,7 +59,7 @@ struct VersionsText: Sendable {
     let texts = [
       ("type", version.contentType), ("replaced", version.replacedAt?.description), ("writer", version.writer),
       ("token", version.writer.flatMap { writers[$0] }), ("lock", version.lock),
-      ("until", version.lockedUntil?.description),
+      ("until", version.lockedUntil?.description), ("session", version.session),
     ]
     for case (let name, let text?) in texts { object.add(name, text) }
     let flags = [

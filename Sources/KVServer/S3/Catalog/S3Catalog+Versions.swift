@@ -31,6 +31,8 @@ struct S3WriteTerms {
   var keepsVersions = false
   /// Whether the request or its bucket has a lock for the new version.
   var isLocked = false
+  /// The value for `S3Properties.session`.
+  var session: String?
 
   /// The space available for metadata, which is smaller if a version record has to be stored too.
   var fieldsBytesMax: Int { keepsVersions ? VersionRecord.fieldsBytesMax : ValueFields.attributeBytesMax }
@@ -57,6 +59,7 @@ extension S3Exchange {
     var write = S3WriteTerms()
     write.terms.writer = cluster.writer(caller.name)
     write.keepsVersions = !cluster.versionRules.isEmpty && !VersionPolicy(of: key.bytes, cluster.versionRules).isOff
+    if write.keepsVersions { write.session = caller.session.map { "\($0.parent)/\($0.name)" } }
     return write
   }
 

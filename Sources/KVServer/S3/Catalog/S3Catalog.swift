@@ -61,6 +61,8 @@ extension ValueRequest {
     wanted: [StatedDigest.Algorithm] = [], _ write: S3WriteTerms = S3WriteTerms()
   ) throws(ExchangeError) {
     self.init(.put, key)
+    var properties = properties
+    if !write.terms.updatesMetadataOnly { properties.session = write.session }
     let fields = try mappingFailures { () throws(S3Error) in
       try Self.fields(kept, properties, wanted, bytesMax: write.fieldsBytesMax)
     }
@@ -90,7 +92,8 @@ extension ValueRequest {
     if properties.isEmpty { return fields }
     let others = (try? ValueFields(kept))?.byteCount(with: wanted) ?? 0
     let room = bytesMax - others - "\r\n\(ValueFields.s3Name): \r\n".utf8.count
-    fields.append(ValueFields.s3Name, try properties.encoded(bytesMax: min(room, S3Properties.bytesMax)))
+    let text = try properties.encoded(bytesMax: min(room, S3Properties.bytesMax))
+    if !text.isEmpty { fields.append(ValueFields.s3Name, text) }
     return fields
   }
 }

@@ -32,6 +32,10 @@ extension S3Objects {
       }
       let known = S3Object(source)
       let tags = copy.replacesTags ? stated : known.properties.tags
+      if !copy.replacesTags, !tags.isEmpty {
+        try exchange.checkSessionPolicy(
+          allows: copy.policyRequests(reading: "Tagging") + [exchange.policyRequest("PutObjectTagging")])
+      }
       if isOntoItself, digests.isEmpty, wanted == nil || wanted == known.checksum?.algorithm {
         var change = S3FieldsChange(
           storedFields: kept, properties: known.properties, conditions: conditions, write: write)

@@ -138,7 +138,10 @@ extension S3Objects {
       let holder = exchange.caller.name.map { "the access key \($0)" } ?? "a client without an access key"
       return S3Error(.accessDenied, "\(holder) lacks \(permission) permission")
     }
-    return nil
+    return exchange.caller.session?.refusal(
+      of: PolicyRequest.deletion(
+        of: object.key, in: exchange.bucket, isOfVersion: object.version != nil, isConditional: object.tag != nil,
+        exchange.head))
   }
 
   private func delete(_ object: S3DeleteResult, _ hasVersioning: Bool, _ exchange: S3Exchange) async -> S3DeleteResult {
