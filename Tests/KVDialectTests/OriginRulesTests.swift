@@ -52,6 +52,7 @@ struct OriginRulesTests {
     ("PUT", "https://x.a", ""), ("GET", "https://x.a.evil", ""), ("GET", "https://a", ""),
     ("GET", "https://x.a", "range"),
     ("PUT", "https://w.a", PeerProtocol.nodeField),
+    ("PUT", "https://w.a", (0...HTTPHeadLimits.fieldsMax).map { "x-\($0)" }.joined(separator: ",")),
   ])
   func aPreflightThatNoRuleAllowsIsRefused(method: String, origin: String, headers: String) throws {
     let head = try preflight("\(method) /bbb/k", from: origin, sending: headers)

@@ -45,6 +45,8 @@ signed_by_version_2() {
 
 @test "a public object's current version is served by its id, and old ones only if the policy says so" { check versions; }
 
+@test "without manage, a policy is refused before it is translated, unless it changes nothing" { check managers; }
+
 @test "a public object shows neither its locks nor its record" { check locks; }
 
 @test "an origin that a rule names may send credentials, but only with a presigned URL" { check credentials; }

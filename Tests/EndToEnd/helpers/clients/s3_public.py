@@ -55,6 +55,17 @@ def patterns() -> None:
     assert public() == keys
 
 
+def managers() -> None:
+    writer, opening = connect("writer"), json.dumps({"Statement": [statement("Allow", "s3:GetObject", "/*")]})
+    # The permission is checked before the policy is translated, which would give another error.
+    refused(writer.put_bucket_policy, "AccessDenied", {}, Policy=json.dumps({"Statement": [statement("Deny", "s3:*", "/*")]}))
+    writer.put_bucket_policy(Bucket=BUCKET, Policy='{"Statement": []}')
+    refused(writer.put_bucket_policy, "AccessDenied", {}, Policy=opening)
+    s3.put_bucket_policy(Bucket=BUCKET, Policy=opening)
+    writer.put_bucket_policy(Bucket=BUCKET, Policy=opening)
+    refused(writer.put_bucket_policy, "AccessDenied", {}, Policy='{"Statement": []}')
+
+
 def versions() -> None:
     s3.put_bucket_versioning(Bucket=BUCKET, VersioningConfiguration={"Status": "Enabled"})
     old, current = (s3.put_object(Bucket=BUCKET, Key="key", Body=body)["VersionId"] for body in (b"old", b"current"))
