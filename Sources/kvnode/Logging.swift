@@ -85,12 +85,12 @@ enum LogLine {
     metadata.sorted { $0.key < $1.key }.map { " \($0.key)=\(text(of: $0.value, named: $0.key))" }.joined()
   }
 
-  /// Formats a metadata value. Clients choose keys, and therefore file names, so such a value is quoted if it could be
-  /// misread as several fields.
+  /// Formats a metadata value. Clients choose keys, file names and session names, so such a value is quoted if it could
+  /// be misread as several fields.
   private static func text(of value: Logger.Metadata.Value, named name: String) -> String {
     let text = "\(value)"
     let isAmbiguous = text.unicodeScalars.contains { $0.properties.isWhitespace || $0 == "=" || $0 == "\"" }
-    guard name == "key" || name == "file", isAmbiguous else { return text }
+    guard ["key", "file", "session"].contains(name), isAmbiguous else { return text }
     // Backslashes and control characters have already been escaped as `\xNN`.
     return "\"\(text.unicodeScalars.map { $0 == "\"" ? "\\x22" : String($0) }.joined())\""
   }
