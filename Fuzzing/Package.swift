@@ -9,7 +9,7 @@ let strict: [SwiftSetting] = [
 /// One executable each: libFuzzer brings the main function. What each tests is told in its source.
 let fuzzTargets = [
   "backup-manifest", "chunked-body", "classic-line", "configuration", "credential", "http-request", "http-response",
-  "key-path", "peer-text", "s3-body", "s3-form", "s3-request", "tokens-file", "value-attribute",
+  "key-path", "peer-text", "s3-body", "s3-form", "s3-request", "s3-session", "tokens-file", "value-attribute",
 ]
 
 /// Has a fault that can only be found by following coverage into KVCore; `run --control` looks for it.

@@ -44,6 +44,8 @@ holds() {
 
 @test "a form is the same however it comes, and comes to a PUT of its key" { holds s3-form; }
 
+@test "a session token carries the permissions of its policy, and a forged one is valid or refused" { holds s3-session; }
+
 @test "a token is the same in every way to show it, and what is none is told in one line" { holds credential; }
 
 @test "the tokens' file holds what it promises, can be written anew, and no message repeats a token" { holds tokens-file; }
