@@ -9,6 +9,7 @@ struct Story: Sendable {
     + ofSlowTransfers + ofCompletions + ofHangingCoordinators + ofAborts + ofVotes
     + ofInterruptions + ofBadFiles + ofFailingDisks + ofRefills + ofNewGoals + ofKeyLogs + ofChains + ofOwnerOrder
     + ofRetries + ofSlowOwners + ofExpiry + ofRequests + ofImports + ofSecondSites + ofSizes + ofJoining
+    + ofSessions
 
   let name: String
   let features: Set<Feature>
