@@ -11,6 +11,7 @@ load ../helpers/lib/layout
 load ../helpers/lib/digests
 load ../helpers/lib/audit
 load ../helpers/lib/founded
+load ../helpers/lib/sessions
 
 LARGE_BYTES=$((64 << 20))
 # Of some thousand requests.
@@ -323,6 +324,20 @@ upgrades_with_versions() {
     changes "$node" | tail -n +2 | diff changes-before -
   done
   echo small | curl --silent --fail --upload-file - "$(url 4 from-team/small)"
+}
+
+@test "a host of e0279c7a refuses a temporary key cleanly, and stores what an upgraded host accepts with it" {
+  local session
+  start_earlier_by_init e0279c7a
+  stop_node 2
+  start_node 2
+  session=$(eventually 60 assume_role main "$MAIN_SECRET" RoleSessionName=job)
+  assert_equal 200 "$(as_session "$session" 2 from-bucket -X PUT)"
+  assert_equal 200 "$(as_session "$session" 2 from-bucket/key -X PUT --data text)"
+  assert_equal 403 "$(as_session "$session" 3 from-bucket/key)"
+  assert_matches '<Code>InvalidAccessKeyId<' "$(cat body)"
+  assert_equal text "$(get 3 from-bucket/key)"
+  assert_matches ' main/job ' "$(kvctl_of_root versions from-bucket/key --sessions)"
 }
 
 @test "a downgrade to e0279c7a keeps the access keys and the rules, and that release uses this one's backups" {

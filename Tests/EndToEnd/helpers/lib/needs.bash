@@ -18,7 +18,7 @@ declare -rA PACKAGES_OF=(
   [testssl]=testssl.sh [zsh]=zsh
 )
 declare -rA DAEMON_OF=([docker-registry]=docker-registry [prometheus]=prometheus [promtool]=prometheus [varnishd]=varnish)
-readonly FETCHED_CLIENTS=(awscrt axe duckdb garage minio polars s5cmd seaweedfs tus-js-client)
+readonly FETCHED_CLIENTS=(awscli awscrt axe duckdb garage minio polars s5cmd seaweedfs tus-js-client)
 
 # The smoke tests build no package, boot no machine and start no proxy.
 install_smoke_packages() { require_packages "${BUILD_PACKAGES[@]}" "${TEST_PACKAGES[@]}"; }
