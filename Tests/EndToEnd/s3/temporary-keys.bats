@@ -1,6 +1,6 @@
 # Temporary access keys from STS, with boto3, the AWS CLI and DuckDB. MinIO must give the same results.
 
-# shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.
+# shellcheck disable=SC2016,SC2153,SC2154 # Backticks of Markdown; support.bash and bats set variables.
 
 load ../helpers/lib/support
 load ../helpers/lib/s3
@@ -126,7 +126,7 @@ queries_with_duckdb() {
   assert_matches 403 "$(query "COPY (FROM range(100)) TO 's3://tools/t2/a.parquet'")"
 }
 
-# bats test_tags=needs:awscli
+# bats test_tags=slow,needs:awscli
 @test "the AWS CLI assumes the role of its profile" {
   copies_with_profile
   assert_matches assumed-role/main/ "$(aws sts get-caller-identity)"
