@@ -12,9 +12,7 @@ extension HTTPDialect {
   ) -> [UInt8] {
     var (head, text) = parts(response, now: now)
     if withBareTags { head.fields = EarlierClient.translated(head.fields) }
-    if isOfPublic {
-      head.fields = head.fields.selected { name, _ in !privateFields.contains { name.startsIgnoringCase(with: $0) } }
-    }
+    if isOfPublic { head.fields = publicFields(of: head.fields) }
     if !text.isEmpty && !head.fields.contains("Content-Type") {
       head.fields.append("Content-Type", "text/plain; charset=utf-8")
     }
@@ -36,6 +34,19 @@ extension HTTPDialect {
 
   /// The name prefixes of the headers that reveal a version's locks and writer, which public clients do not receive.
   private static let privateFields = [VersionRecord.recordField.lowercased(), "x-amz-object-lock-"]
+
+  /// Removes the private headers, and the session of a temporary key from the value's S3 metadata.
+  private static func publicFields(of all: HTTPFields) -> HTTPFields {
+    var fields = all.selected { name, _ in !privateFields.contains { name.startsIgnoringCase(with: $0) } }
+    guard let properties = fields[ValueFields.s3Name].map(HTTPFields.bytes) else { return fields }
+    let separator = UInt8(ascii: "&")
+    let shown = properties[...].components(separatedBy: separator).filter { !$0.starts(with: "session=".utf8) }
+    fields = fields.selected { name, _ in !HTTPByte.isEqualIgnoringCase(name, ValueFields.s3Name.utf8.span) }
+    if !shown.isEmpty {
+      fields.append(ValueFields.s3Name, HTTPFields.text(ArraySlice(shown.joined(separator: [separator]))))
+    }
+    return fields
+  }
 
   private static let serverField: HTTPFields = ["Server": "kvnode"]
 

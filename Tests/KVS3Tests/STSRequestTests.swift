@@ -86,6 +86,7 @@ struct STSRequestTests {
       "DELETE /bbb/k?versionId=null\nx-amz-bypass-governance-retention: true",
       "DeleteObjectVersion bbb/k, BypassGovernanceRetention bbb/k"
     ),
+    ("GET /bbb?prefix=\(String(repeating: "p", count: Key.bytesMax + 1))", "never"),
     ("GET /bbb?\(SlotsRequest.parameter)", "never"), ("GET /bbb?\(SiteRequest.parameter)", "never"),
   ])
   func eachRequestNeedsTheActionsOfAWS(request: String, actions: String) throws {

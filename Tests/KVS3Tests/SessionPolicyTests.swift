@@ -78,6 +78,7 @@ struct SessionPolicyTests {
     #""Action":"s3:*","Resource":"*","Condition":{"IpAddress":{"aws:SourceIp":"192.0.2.0/24"}}"#,
     #""Action":"s3:*","Resource":"*","Condition":{"StringNotEquals":{"aws:username":"a"}}"#,
     #""Action":"s3:*","Resource":"*","Condition":{"StringNotLike":{"s3:prefix":[]}}"#,
+    #""Action":"s3:*","Resource":"*","Condition":{"StringLike":{}}"#, #""Action":"s3:*","Resource":"*","Condition":"""#,
   ])
   func whatIsNotUnderstoodAllowsNothingAndCannotDeny(members: String) throws {
     let policy = try Self.policy(#"{"Effect":"Allow",\#(members)}"#)

@@ -57,7 +57,15 @@ struct SessionTokenTests {
 
   @Test func aNameThatTheParentHasForgedIsRefused() throws {
     let forged = try token(name: "a\nb")
-    #expect(#expect(throws: S3Error.self) { try forged.session(parentSecret: secret, hashes) }?.code == .invalidToken)
+    #expect(#expect(throws: S3Error.self) { try SessionToken(parsing: forged.text) }?.code == .invalidToken)
+  }
+
+  @Test func aTruncatedTokenIsReportedAsIncomplete() throws {
+    let text = try token(policy: #"{"Statement":[]}"#).text
+    for count in "kvnode.session.".count..<text.count {
+      let error = #expect(throws: S3Error.self) { try SessionToken(parsing: String(text.prefix(count))) }
+      #expect(error?.code == .invalidToken)
+    }
   }
 
   @Test func theTokenOfAnotherStoreIsNotParsedAndALongOneIsRefused() throws {

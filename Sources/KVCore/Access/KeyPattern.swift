@@ -43,6 +43,8 @@ package struct KeyPattern: Hashable, Sendable {
   }
 
   package func matches(_ bytes: ArraySlice<UInt8>) -> Bool {
+    // Most patterns end in a file name extension, which rules out most keys at once.
+    if case .byte(let last)? = elements.last, bytes.last != last { return false }
     var places: UInt128 = 1
     for byte in bytes {
       let continuesCharacter = byte & 0xC0 == 0x80

@@ -9,6 +9,8 @@ extension S3Request {
     let name = bucket ?? "*"
     switch action {
     case .listObjects(let listing):
+      // No key is longer, and both texts are compared with every pattern of the policy.
+      guard max(listing.prefix.count, listing.delimiter?.count ?? 0) <= Key.bytesMax else { return nil }
       var context: [PolicyRequest.ConditionKey: [UInt8]] = [.prefix: listing.prefix]
       context[.delimiter] = listing.delimiter
       let action = listing.form == .versions ? "ListBucketVersions" : "ListBucket"

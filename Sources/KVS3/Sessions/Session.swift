@@ -18,7 +18,7 @@ package struct Session: Sendable {
   package let name: String
   package let expiration: HTTPDate
   /// Nil if only the parent's permissions limit the session.
-  package let policy: SessionPolicy?
+  package internal(set) var policy: SessionPolicy?
 
   package init(
     accessKeyID: String, parent: String, parentRevision: UInt64, name: String, expiration: HTTPDate,

@@ -28,7 +28,10 @@ package struct SessionPolicy: Sendable {
       throw S3Error(.malformedPolicyDocument, error.message)
     }
     for (index, value) in policy.statements.enumerated() {
-      let (members, name) = (value.nonEmptyMembers ?? [:], "statement \(index + 1)")
+      let name = "statement \(index + 1)"
+      var members = value.nonEmptyMembers ?? [:]
+      // An empty text is more likely a template's unset variable than the absence of a condition.
+      if let text = value.members?["Condition"]?.text { members["Condition"] = .text(text) }
       guard let effect = members["Effect"]?.text, effect == "Allow" || effect == "Deny" else {
         throw S3Error(.malformedPolicyDocument, "the Effect of \(name) is neither Allow nor Deny")
       }

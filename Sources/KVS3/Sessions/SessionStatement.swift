@@ -92,12 +92,15 @@ struct SessionStatement: Sendable {
     var conditions: [Condition] = []
     for (name, test) in tests.sorted(by: { $0.key < $1.key }) {
       let isOptional = name.hasSuffix("IfExists")
-      guard let kind = operators[isOptional ? String(name.dropLast("IfExists".count)) : name], let keys = test.members
-      else { throw UnsupportedPolicy("its Condition has the operator \(name.quoted)") }
+      guard let kind = operators[isOptional ? String(name.dropLast("IfExists".count)) : name] else {
+        throw UnsupportedPolicy("its Condition has the operator \(name.quoted)")
+      }
+      guard let keys = test.members, !keys.isEmpty else { throw UnsupportedPolicy("its \(name) tests no key") }
       for (keyName, values) in keys.sorted(by: { $0.key < $1.key }) {
-        guard let key = PolicyRequest.ConditionKey(rawValue: keyName.lowercased()), let texts = values.texts else {
-          throw UnsupportedPolicy("its Condition tests \(keyName.quoted), not s3:prefix or s3:delimiter against texts")
+        guard let key = PolicyRequest.ConditionKey(rawValue: keyName.lowercased()) else {
+          throw UnsupportedPolicy("its Condition tests \(keyName.quoted), not s3:prefix or s3:delimiter")
         }
+        guard let texts = values.texts else { throw UnsupportedPolicy("its Condition has no text for \(key.rawValue)") }
         let patterns = try texts.map { text throws(UnsupportedPolicy) in
           try PolicyPattern(ArraySlice(text.utf8), hasVariables: hasVariables, hasWildcards: kind.hasWildcards)
         }

@@ -15,8 +15,9 @@ package struct SessionToken: Sendable {
   private static let format: UInt8 = 1
   private static let (codeByteCount, secretByteCount, nameBytesMax) = (32, 16, 128)
 
-  /// The name of the parent, unverified until `session` succeeds.
-  package let parent: String
+  /// The session that the token claims, without its policy, which is parsed only once the token is verified.
+  private let claim: Session
+  private let policyText: [UInt8]?
   /// The authenticated bytes.
   private let payload: [UInt8]
   private let authenticationCode: [UInt8]
@@ -31,7 +32,7 @@ package struct SessionToken: Sendable {
     writer.write(session.name)
     writer.write(Int64(session.expiration.secondsSince1970))
     writer.write(session.policy) { $0.write($1.text) }
-    (parent, payload) = (session.parent, writer.bytes)
+    (claim, policyText, payload) = (session, session.policy?.text, writer.bytes)
     authenticationCode = Self.code("token", of: payload, parentSecret, hashes)
   }
 
@@ -42,9 +43,11 @@ package struct SessionToken: Sendable {
       let bytes = Base64.decode(String(decoding: text.utf8.dropFirst(Self.prefix.utf8.count), as: UTF8.self))
     else { throw Self.malformed }
     (payload, authenticationCode) = (bytes.dropLast(Self.codeByteCount), bytes.suffix(Self.codeByteCount))
-    var reader = ByteReader(payload)
-    do throws(ByteReader.Malformed) { parent = try Self.readParent(&reader) } catch { throw Self.malformed }
+    do throws(ByteReader.Malformed) { (claim, policyText) = try Self.read(payload) } catch { throw Self.malformed }
   }
+
+  /// The name of the parent, unverified until `session` succeeds.
+  package var parent: String { claim.parent }
 
   package var text: String { Self.prefix + Base64.encode(payload + authenticationCode) }
 
@@ -58,37 +61,34 @@ package struct SessionToken: Sendable {
     guard areEqualInConstantTime(Self.code("token", of: payload, parentSecret, hashes), authenticationCode) else {
       return nil
     }
-    // The parent's holder can authenticate any bytes, so they are still validated.
-    do throws(ByteReader.Malformed) { return try readSession() } catch { throw Self.malformed }
+    var session = claim
+    do throws(S3Error) { session.policy = try policyText.map(SessionPolicy.init) } catch { throw Self.malformed }
+    return session
   }
 
   private static var malformed: S3Error {
     S3Error(.invalidToken, "the session token is damaged or incomplete; send it exactly as AssumeRole returned it")
   }
 
-  private static func readParent(_ reader: inout ByteReader) throws(ByteReader.Malformed) -> String {
-    guard try reader.byte() == format else { throw ByteReader.Malformed("an unknown format") }
-    return try reader.text(max: nameBytesMax)
-  }
-
-  private func readSession() throws(ByteReader.Malformed) -> Session {
+  /// Reads and validates a payload. Authentication cannot replace this, because the parent's holder can authenticate
+  /// any bytes.
+  private static func read(_ payload: [UInt8]) throws(ByteReader.Malformed) -> (Session, policyText: [UInt8]?) {
     var reader = ByteReader(payload)
-    let (parent, revision) = (try Self.readParent(&reader), try reader.integer64())
-    let (id, name) = (try reader.text(max: Self.nameBytesMax), try reader.text(max: Session.nameBytesMax))
+    guard try reader.byte() == format else { throw ByteReader.Malformed("an unknown format") }
+    let (parent, revision) = (try reader.text(max: nameBytesMax), try reader.integer64())
+    let (id, name) = (try reader.text(max: nameBytesMax), try reader.text(max: nameBytesMax))
     let seconds = try reader.signed64()
-    let policy = try reader.optional { reader throws(ByteReader.Malformed) in
-      guard let policy = try? SessionPolicy(try reader.bytes(max: SessionPolicy.bytesMax)) else {
-        throw ByteReader.Malformed("an invalid policy")
-      }
-      return policy
+    let policyText = try reader.optional { reader throws(ByteReader.Malformed) in
+      try reader.bytes(max: SessionPolicy.bytesMax)
     }
     try reader.end()
     guard Session.isName(id), Session.isName(name), (0...HTTPDate.millisecondsMax / 1000).contains(seconds) else {
       throw ByteReader.Malformed("an invalid name or time")
     }
-    return Session(
+    let session = Session(
       accessKeyID: id, parent: parent, parentRevision: revision, name: name,
-      expiration: HTTPDate(secondsSince1970: Int(seconds)), policy: policy)
+      expiration: HTTPDate(secondsSince1970: Int(seconds)), policy: nil)
+    return (session, policyText)
   }
 
   /// Returns the HMAC of the payload for one purpose. S3's signatures never use a key that begins like this one, so no

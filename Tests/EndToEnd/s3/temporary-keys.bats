@@ -83,6 +83,10 @@ check() { /usr/bin/python3 "$HELPERS/clients/s3_sessions.py" "$1"; }
   writers() { kvctl_of_root versions -r undone/ "$@" | awk '{ print $5 }' | xargs; }
   assert_equal 'catalog main catalog main' "$(writers)"
   assert_equal 'catalog/job-7 main catalog main' "$(writers --sessions)"
+  kvctl_of_root rule set undone/ --public
+  assert_matches session=catalog/job-7 "$(ask_as_main 3 undone/changed --head)"
+  curl --silent --fail --head --output public "$(url 3 undone/changed)"
+  assert_equal 0 "$(grep -c catalog public)"
   kvctl_of_root undo undone/ --token catalog --since "$since" --yes
   assert_equal goodgood "$(ask_as_main 1 'undone/{changed,deleted}')"
 }

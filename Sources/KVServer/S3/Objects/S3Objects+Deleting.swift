@@ -110,7 +110,10 @@ extension S3Objects {
       // Each key may be compared with hundreds of wildcards, so let other connections run in between.
       await timeSlice.moved(object.key.count)
     }
-    try await catalog.checkBucket(exchange)
+    // A session that may delete none of the keys must not learn whether the bucket exists.
+    if exchange.caller.session?.policy == nil || objects.contains(where: { $0.error == nil }) {
+      try await catalog.checkBucket(exchange)
+    }
     // Handle each key's entries sequentially: concurrent changes of one key would only preempt each other.
     let outcomes = await S3Deletions.positionsByKey(objects).requestEach { [objects] positions in
       var results: [(Int, S3DeleteResult)] = []

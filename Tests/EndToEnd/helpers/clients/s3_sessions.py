@@ -157,6 +157,7 @@ def actions() -> None:
     denied(job.get_object, **version)
     denied(job.delete_object, **version)
     assert job.delete_objects(Bucket=BUCKET, Delete={"Objects": [version]})["Errors"][0]["Code"] == "AccessDenied"
+    assert job.delete_objects(Bucket="absent", Delete={"Objects": [{"Key": "k"}]})["Errors"][0]["Code"] == "AccessDenied"
     denied(job.get_object_tagging, Key="k")
     denied(job.put_object, Key="new", Tagging="a=b")
     denied(job.put_object, Key="new", ObjectLockLegalHoldStatus="ON")
