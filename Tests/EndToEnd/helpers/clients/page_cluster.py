@@ -114,8 +114,8 @@ def disks():
     with Browser(NODE + "/") as page:
         for text in (
                 "node2 has a full disk and accepts no uploads", "Delete values, grow the file system, or add a host",
-                "node3 has a disk error and accepts no uploads", "Check the disk (dmesg), then restart the service",
-                "node4 has damaged values", "1 damaged value lies in quarantine/", "Upload the value again, from its source or a backup"):
+                "node3 has a disk error and accepts no uploads", "Check the disk (dmesg), then make the node reopen it",
+                "node4 has damaged values", "1 damaged value lies in quarantine/", "A value without another copy must be uploaded again"):
             page.until_text("#alarms", text)
 
 
