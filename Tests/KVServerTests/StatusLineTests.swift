@@ -40,15 +40,22 @@ import TestSupport
   }
 
   @Test func valuesThatAreStillBeingCountedAreNotTold() async throws {
-    #expect(line() == "Serving this host alone, as single node: counting values, 0 connections, 0 GiB free")
+    #expect(line() == "Serving this host alone, as single node: counting values, 0 connections, 0 B free")
     #expect(status().uncountedParts == 256)
     #expect(status().json.description.contains("\"counting\":256"))
     try await fixture.put(try Key(text: "k"), [1])
     try count()
-    #expect(line() == "Serving this host alone, as single node: 1 value, 0 connections, 0 GiB free")
+    #expect(line() == "Serving this host alone, as single node: 1 value, 0 connections, 0 B free")
     #expect(!status().isCountingValues)
     #expect(!status().json.description.contains("counting"))
     #expect(try NodeStatus(parsing: status().json.bytes) == status())
+  }
+
+  @Test(arguments: [(500 << 20, "500 MiB"), (3 << 29, "1.5 GiB"), (2 << 40, "2.0 TiB")])
+  func showsFreeSpaceInASuitableUnit(freeBytes: Int, text: String) {
+    var status = status()
+    status.freeBytes = freeBytes
+    #expect(StatusLine.statusSummary(status).hasSuffix(", \(text) free"))
   }
 
   @Test func saysForWhomItServes() throws {

@@ -24,9 +24,10 @@ struct StatusLine: Sendable {
     return "as \(configuration.nodeName) of \(Counted(count, "node"))"
   }
 
-  private static func statusSummary(_ status: NodeStatus) -> String {
+  static func statusSummary(_ status: NodeStatus) -> String {
     let values = status.isCountingValues ? "counting values" : "\(Counted(status.values, "value"))"
     let disks = status.disks.isEmpty ? "" : " on \(Counted(status.disks.count(where: \.state.serves), "disk"))"
-    return "\(values)\(disks), \(Counted(status.connections, "connection")), \(status.freeBytes >> 30) GiB free"
+    let free = Quantity.bytes(status.freeBytes)
+    return "\(values)\(disks), \(Counted(status.connections, "connection")), \(free) free"
   }
 }
