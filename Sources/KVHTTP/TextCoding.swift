@@ -156,9 +156,17 @@ package enum PrintableText {
       separator: "\\")
   }
 
-  /// Shortens a text by removing its middle, because a message starts with the key and ends with the error.
-  package static func shortened(_ text: String, to characterCount: Int) -> String {
-    text.count > characterCount ? "\(text.prefix(characterCount / 2))…\(text.suffix(characterCount / 2))" : text
+  /// Shortens a text by removing its middle, because a message starts with the key and ends with the error. It
+  /// counts Unicode scalars, because a character can have any number of bytes.
+  package static func shortened(_ text: String, to scalarCount: Int) -> String {
+    let scalars = text.unicodeScalars
+    guard scalars.count > scalarCount else { return text }
+    return "\(String(scalars.prefix(scalarCount / 2)))…\(String(scalars.suffix(scalarCount / 2)))"
+  }
+
+  /// Returns at most `bytesMax` bytes of a text, followed by an ellipsis if the rest is left out.
+  package static func truncated(_ text: String, bytesMax: Int) -> String {
+    text.utf8.count > bytesMax ? text.prefix(bytesMax: bytesMax) + "…" : text
   }
 
   private static func leadingScalar(of bytes: ArraySlice<UInt8>) -> Unicode.Scalar? {
@@ -174,6 +182,17 @@ package enum PrintableText {
     case .control, .format, .lineSeparator, .paragraphSeparator, .surrogate, .unassigned, .privateUse: false
     default: true
     }
+  }
+}
+
+extension String {
+  /// Returns the longest prefix of whole Unicode scalars that has at most `bytesMax` bytes in UTF-8. Use this wherever
+  /// the limit is in bytes: `prefix(_:)` counts characters, and combining marks make a character arbitrarily long.
+  package func prefix(bytesMax: Int) -> String {
+    guard utf8.count > bytesMax else { return self }
+    var end = utf8.index(utf8.startIndex, offsetBy: bytesMax)
+    while UTF8.isContinuation(utf8[end]) { end = utf8.index(before: end) }
+    return String(decoding: utf8[..<end], as: UTF8.self)
   }
 }
 

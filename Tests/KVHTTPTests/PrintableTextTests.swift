@@ -4,6 +4,16 @@ import TestSupport
 @testable import KVHTTP
 
 struct PrintableTextTests {
+  @Test(arguments: 0..<20) func cutsWholeScalarsWithinALimitOfBytes(round: Int) {
+    var random = SeededGenerator(round: round, 0xc07)
+    let text = random.text(byteCount: 40)
+    for bytesMax in 0...40 {
+      let kept = text.prefix(bytesMax: bytesMax)
+      #expect(text.utf8.starts(with: kept.utf8) && (bytesMax - 3...bytesMax).contains(kept.utf8.count))
+    }
+    #expect(PrintableText.shortened(text, to: 4).unicodeScalars.count == 5)
+  }
+
   @Test(arguments: ["", "plain text", "~!@#$%^&*()'\"", "é € 😀 日本", "e\u{301}", "a\u{A0}b"])
   func keepsWellFormedText(text: String) {
     #expect(Array(PrintableText.escape(Array(text.utf8)).utf8) == Array(text.utf8))

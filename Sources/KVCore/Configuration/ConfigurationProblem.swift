@@ -31,7 +31,7 @@ package struct ConfigurationProblem: Sendable, Equatable, CustomStringConvertibl
   /// Truncates a quoted text, so that a long line does not obscure the message.
   static func shortened(_ text: String) -> String {
     let charactersMax = 100
-    return text.count <= charactersMax ? text : text.prefix(charactersMax) + "…"
+    return text.unicodeScalars.count <= charactersMax ? text : String(text.unicodeScalars.prefix(charactersMax)) + "…"
   }
 }
 

@@ -26,7 +26,6 @@ package struct FollowerReport: Equatable, Sendable {
   package mutating func setFailure(_ text: String?) {
     let limit = Self.failureCharactersMax
     failure = text.map { PrintableText.shortened(PrintableText.sanitize($0.utf8.prefix(Self.bytesMax)), to: limit) }
-      .map { String(decoding: $0.utf8.prefix(4 * limit), as: UTF8.self) }
   }
 
   /// Returns the reserved key that stores the report for a rule's prefix. Clients cannot read, list or write that key.

@@ -125,7 +125,8 @@ package struct SharedSettings: Equatable, Sendable {
   package var publicSummary: String? {
     let all = rules.compactMap { rule in
       rule.publicAccess.map {
-        "\(PrintableText.escape(rule.prefix).prefix(100)) (\(PrintableText.escape(Array($0.scopeText.utf8))))"
+        let scope = PrintableText.truncated(PrintableText.escape(Array($0.scopeText.utf8)), bytesMax: 200)
+        return "\(PrintableText.escape(rule.prefix).prefix(bytesMax: 100)) (\(scope))"
       }
     }
     return all.isEmpty ? nil : (all.prefix(8) + (all.count > 8 ? ["\(all.count - 8) more"] : [])).listed

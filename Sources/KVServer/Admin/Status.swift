@@ -68,7 +68,7 @@ struct OwnStatus: Sendable {
     if cluster.access.checksPermissions { status.publicAccess = cluster.settings.publicSummary }
     status.settings = AgreedSettings(cluster.configuration, digest: SHA256.digest)
     for peer in cluster.topology.otherStoringPeers where status.unreachable.count < NodeStatus.unreachableMax {
-      status.unreachable[peer.name] = outage(peer).map { String($0.prefix(300)) }
+      status.unreachable[peer.name] = outage(peer).map { $0.prefix(bytesMax: 300) }
     }
     let own = problems(of: verdict, space) + notices.problems
     let ofDisks = disks().add(to: &status, self, own)

@@ -103,8 +103,8 @@ final class ConfigurationRecord: Sendable {
   /// Records that a configuration was refused.
   func recordRefusal(_ reason: String) {
     let written = PrintableText.escape(Array(reason.utf8))
-    let shown = written.utf8.count > Self.reasonBytesMax ? written.prefix(Self.reasonBytesMax - 1) + "…" : written
-    let refusal = Refusal(time: Timestamp.now, reason: String(shown))
+    let shown = PrintableText.truncated(written, bytesMax: Self.reasonBytesMax - 1)
+    let refusal = Refusal(time: Timestamp.now, reason: shown)
     state.withLock {
       $0.refusal = refusal
       $0.refusalCount += 1

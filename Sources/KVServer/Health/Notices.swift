@@ -33,7 +33,7 @@ struct Notices: Sendable {
 
   /// Limits the ignored lines shown, because the status has a limited size. `kvnode --check-config` shows all of them.
   private static let ignoredCountMax = 3
-  private static let ignoredCharactersMax = 300
+  private static let ignoredBytesMax = 300
 
   /// All current problems. Empty if there are none.
   var problems: [Problem] {
@@ -47,7 +47,7 @@ struct Notices: Sendable {
       all.prefix(1) + all.dropFirst().filter(\.isAboutSecurity) + all.dropFirst().filter { !$0.isAboutSecurity }
     var lines = ordered.prefix(Self.ignoredCountMax).map { line in
       let text = PrintableText.escape(Array(line.problem.description.utf8))
-      return text.count > Self.ignoredCharactersMax ? text.prefix(Self.ignoredCharactersMax - 1) + "…" : text
+      return PrintableText.truncated(text, bytesMax: Self.ignoredBytesMax - 1)
     }
     if all.count > lines.count { lines.append("kvnode --check-config shows \(all.count - lines.count) more") }
     if let first = lines.first { lines[0] = "check the configuration: \(first)" }

@@ -93,7 +93,9 @@ extension DiskKeeper {
   }
 
   /// Escapes and truncates a text for the status, which has a limited size.
-  static func printableExcerpt(_ text: String) -> String { String(PrintableText.escape(Array(text.utf8)).prefix(160)) }
+  static func printableExcerpt(_ text: String) -> String {
+    PrintableText.escape(Array(text.utf8)).prefix(bytesMax: 160)
+  }
 
   private func state(of number: Int, _ entry: DiskTable.Entry, _ layout: Layout?) -> DiskStatus.State {
     if entry.role == .removed { return entry.isGivenUp ? .givenUp : runs[number] == nil ? .removed : .draining }
