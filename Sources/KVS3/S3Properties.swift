@@ -144,7 +144,9 @@ package struct S3Properties: Equatable, Sendable {
         let kind = S3Checksum.Kind(rawValue: String(words[1]))
       else { return }
       checksum = S3Checksum(algorithm, kind, text: String(words[2]))
-    case _ where name.hasPrefix("*"): tags.append(S3Tags.Tag(key: String(name.dropFirst()), value: value))
+    // Compare scalars, because a combining mark at the start of a key forms one character with the asterisk.
+    case _ where name.unicodeScalars.first == "*":
+      tags.append(S3Tags.Tag(key: String(name.unicodeScalars.dropFirst()), value: value))
     default: break
     }
   }
