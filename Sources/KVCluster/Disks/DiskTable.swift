@@ -1,4 +1,5 @@
 import KVCore
+import KVHTTP
 
 /// The identity that a host stores on a disk when it adopts the disk.
 package struct DiskLabel: Equatable, Sendable {
@@ -163,7 +164,9 @@ extension DiskTable {
       writer.write(UInt8(pair.key))
       writer.write(pair.value.role.rawValue)
       writer.write(pair.value.isGivenUp)
-      for text in [pair.value.id, pair.value.path, pair.value.device, pair.value.serialNumber] { writer.write(text) }
+      for text in [pair.value.id, pair.value.path, pair.value.device, pair.value.serialNumber] {
+        writer.write(text.prefix(bytesMax: Self.textBytesMax))
+      }
     }
   }
 

@@ -6,6 +6,7 @@ import KVLinux
 /// identifies leftover values that the disk once owned. docs/internals/formats.md specifies it.
 package struct FormerListsFile: Equatable, Sendable {
   package static let countMax = 16
+  private static let bytesMax = countMax * Layout.writtenBytesMax
   private static let heading = Array("kvnode former 1\n".utf8)
 
   package let cluster: ClusterID
@@ -19,7 +20,7 @@ package struct FormerListsFile: Equatable, Sendable {
   /// Reads the file. Returns nil if it is missing or unreadable; values that it would account for then stay and count
   /// as stranded.
   package init?(in root: borrowing Directory) {
-    guard let bytes = try? root.contents(of: StoreName.formerMemberLists, bytesMax: Layout.writtenBytesMax),
+    guard let bytes = try? root.contents(of: StoreName.formerMemberLists, bytesMax: Self.bytesMax),
       var reader = LayoutFile.body(of: bytes, after: Self.heading)
     else { return nil }
     do throws(ByteReader.Malformed) {
