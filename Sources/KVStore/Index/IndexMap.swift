@@ -57,7 +57,7 @@ final class IndexMap: Sendable {
     return indexed
   }
 
-  private func listingEntry(_ key: [UInt8], _ look: borrowing OrderedMap.ReadTransaction) throws(SystemError)
+  func listingEntry(_ key: [UInt8], _ look: borrowing OrderedMap.ReadTransaction) throws(SystemError)
     -> ListedValue?
   {
     let name = IndexEntry.name(key)
@@ -133,10 +133,11 @@ final class IndexMap: Sendable {
   private func setEntry(_ value: ListedValue?, of key: [UInt8], _ change: borrowing OrderedMap.WriteTransaction)
     throws(SystemError) -> [UInt8]?
   {
-    try updateQuotaCharge(key, to: value, change)
     let name = IndexEntry.name(key)
     let entry = value.map { IndexEntryChecksum.appendingChecksum(IndexEntry.encode($0), name: name) }
-    if let entry { try change.put(name, entry, in: listing) } else { _ = try change.remove(name, from: listing) }
+    try updatingQuotaCharges(of: key, to: value, change) { () throws(SystemError) in
+      if let entry { try change.put(name, entry, in: listing) } else { _ = try change.remove(name, from: listing) }
+    }
     return entry
   }
 

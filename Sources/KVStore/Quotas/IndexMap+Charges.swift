@@ -6,17 +6,58 @@ import KVLinux
 extension IndexMap {
   var hasSums: Bool { sums.withLock { !$0.isEmpty } }
 
-  /// Updates the sums for a listing entry that is about to be set to `value` or removed. Call this before changing the
-  /// entry.
-  func updateQuotaCharge(_ storedKey: [UInt8], to value: ListedValue?, _ change: borrowing OrderedMap.WriteTransaction)
-    throws(SystemError)
+  /// Runs `edit`, which sets a listing entry to `value` or removes it, and updates the sums.
+  func updatingQuotaCharges(
+    of storedKey: [UInt8], to value: ListedValue?, _ change: borrowing OrderedMap.WriteTransaction,
+    _ edit: () throws(SystemError) -> Void
+  ) throws(SystemError) {
+    guard hasSums, let clientKey = Charge.clientKey(in: storedKey),
+      sums.withLock({ $0.keys.contains { clientKey.starts(with: $0) } }), let key = try? Key(storedKey)
+    else { return try edit() }
+    // If the current version changes, the old-version keys of the previous and the new one begin or cease to count.
+    var affected: Set = [key]
+    if let (versioned, number) = key.clientKeyAndVersion ?? (key.isReserved ? nil : (key, nil)), number == nil {
+      let versions = [try listingEntry(storedKey, change), value].compactMap { $0?.versionRecord?.number }
+      affected.formUnion(versions.compactMap(versioned.oldVersion))
+    }
+    let before = try affected.map { key throws(SystemError) in (key, try listedCharge(of: key, change)) }
+    try edit()
+    for (key, old) in before {
+      replace(old, by: try listedCharge(of: key, change), IndexEntry.name(key.bytes), key.slot)
+    }
+  }
+
+  private func listingEntry(_ key: [UInt8], _ change: borrowing OrderedMap.WriteTransaction) throws(SystemError)
+    -> ListedValue?
   {
-    guard hasSums, let key = Charge.clientKey(in: storedKey),
-      sums.withLock({ $0.keys.contains { key.starts(with: $0) } }), let slot = try? Key(storedKey).slot
-    else { return }
-    let name = IndexEntry.name(storedKey)
-    let old = try Self.listingEntry(change.value(of: name, in: listing), name)
-    replace(old.flatMap(Charge.init), by: value.flatMap(Charge.init), name, slot)
+    let name = IndexEntry.name(key)
+    return try Self.listingEntry(change.value(of: name, in: listing), name)
+  }
+
+  private func listedCharge(of key: Key, _ change: borrowing OrderedMap.WriteTransaction) throws(SystemError) -> Charge?
+  {
+    guard let entry = try listingEntry(key.bytes, change) else { return nil }
+    return try Self.charge(of: entry) { key throws(SystemError) in try listingEntry(key, change) }
+  }
+
+  /// Returns the charge of an entry of `entriesChargeable`.
+  func charge(of entry: ListedValue) throws(SystemError) -> Charge? {
+    try Self.charge(of: entry) { key throws(SystemError) in
+      try map.withReadTransaction { look throws(SystemError) in try listingEntry(key, look) }
+    }
+  }
+
+  /// Returns the charge of a listing entry. The current version may also be stored under its old-version key, before it
+  /// is replaced or after it has become current again. That second name of the same bytes is not charged.
+  private static func charge(of entry: ListedValue, lookUp: ([UInt8]) throws(SystemError) -> ListedValue?)
+    throws(SystemError) -> Charge?
+  {
+    guard let (key, number) = (try? Key(entry.key))?.clientKeyAndVersion, let number else { return Charge(entry) }
+    // The current version is listed under the key if it is a value, and under the stem if it is a delete marker.
+    for current in [key.bytes, key.oldVersionsStem] where try lookUp(current)?.versionRecord?.number == number {
+      return nil
+    }
+    return Charge(entry)
   }
 
   /// Records the charge of an upload's file. Call this after updating its listing entry. If the file could not be read,

@@ -40,7 +40,7 @@ package struct PrefixSums: Sendable {
         let entries = try map.entriesChargeable(to: prefix, after: start, limit: Self.batchEntriesMax)
         for entry in entries {
           guard let key = try? Key(entry.key),
-            let charge = key.explicitSlot == nil ? Charge(entry) : try charge(ofUpload: key, in: map),
+            let charge = try key.explicitSlot == nil ? map.charge(of: entry) : charge(ofUpload: key, in: map),
             charge.key.starts(with: prefix)
           else { continue }
           map.sums.withLock { $0[prefix]?.add(charge.bytes, at: key.slot) }

@@ -83,6 +83,26 @@ store() { http --upload-file "${3:-mib}" "${@:4}" "$(url "$1" "bucket/$2")" || t
   kvctl del bucket/key
 }
 
+versions() { ask_as_main 1 'bucket/?list&versions' | jq -c .versions; }
+
+uses_its_versions() { uses "$(versions | jq 'map([.size // 0, 4096] | max) | add // 0')"; }
+
+@test "every version counts once after delete markers and other versions are removed" {
+  local step
+  assert_equal 200 "$(s3 1 'bucket?versioning=' -X PUT --data '<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>')"
+  kvctl rule set bucket/ --quota 100M
+  # A number removes the version at that position, where 0 is the current one.
+  for step in put delete 0 put put 0 delete put 0 1 0; do
+    case $step in
+      put) kvctl put bucket/key mib ;;
+      delete) kvctl del bucket/key ;;
+      *) kvctl del bucket/key --version "$(versions | jq -r ".[$step].version")" ;;
+    esac
+    if [[ $step == 0 ]]; then eventually 30 uses_its_versions; fi
+  done
+  assert_equal "$MIB" "$(used)"
+}
+
 @test "the status and the metrics name a prefix at 90 %, and only the administrator changes its size" {
   KVNODE_CONFIG=$CLUSTER/node1.conf EXAMPLE_PROGRAMS=${KVCTL%/*} example docs/sizes.md 'Give a bucket'
   for size in 0 500 1TB -1G 9999999T ''; do

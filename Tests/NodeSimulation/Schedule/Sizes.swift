@@ -41,6 +41,10 @@ extension NodeWorld {
         return sum
           + (record.isUnfinished && record.key.bytes.starts(with: prefix.utf8) ? 4096 + length(record.parts) : 0)
       }
+      // The current version counts once, even if it is also stored under its old-version key.
+      if let (client, number) = key.clientKeyAndVersion, number != nil, contents[client]?.record?.number == number {
+        return sum
+      }
       let name = (key.clientKeyAndVersion?.key ?? content.fields.valueKey ?? key).bytes.trimmingPrefix(
         Key.multipartPrefix)
       return sum + (name.starts(with: prefix.utf8) ? max(content.parts.map(length) ?? content.bytes.count, 4096) : 0)
