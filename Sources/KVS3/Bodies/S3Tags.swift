@@ -60,8 +60,17 @@ package struct S3Tags: Equatable, Sendable {
     guard document.name == "Tagging", let set = document["TagSet"] else {
       throw S3Error(.malformedXML, "the document is not a Tagging")
     }
+    try self.init(tagsIn: set, of: owner)
+  }
+
+  /// Parses the tags of a `CreateBucketConfiguration`. The set is empty if the document has none.
+  package init(ofNewBucket configuration: XMLElement) throws(S3Error) {
+    try self.init(tagsIn: configuration["Tags"], of: .bucket)
+  }
+
+  private init(tagsIn set: XMLElement?, of owner: Owner) throws(S3Error) {
     var tags: [Tag] = []
-    for element in set.all("Tag") {
+    for element in set?.all("Tag") ?? [] {
       guard let key = element["Key"], let value = element["Value"] else {
         throw S3Error(.malformedXML, "a tag without Key or Value")
       }

@@ -33,6 +33,10 @@ struct S3ActionReader {
 
   /// Returns `S3Action.notImplemented` if the request uses a feature of S3 that kvnode lacks, and otherwise nil.
   private func unimplementedAction(on target: S3QueryNames.Target) -> S3Action? {
+    // This is MinIO's extension. In the URL of an object, the same name may be an application's own parameter.
+    if target != .object, head.method == "GET", query.contains("events") {
+      return .notImplemented("listening for events")
+    }
     switch target {
     case .service:
       if head.method == "POST" { return .notImplemented("requests to other services than S3") }

@@ -29,7 +29,13 @@ package struct S3Request: Equatable, Sendable {
   }
 
   package static func isS3Request(_ head: HTTPRequestHead, domain: String?) -> Bool {
-    head.method != "OPTIONS" && (domain.flatMap(head.bucketInHost) != nil || hasS3OnlyFeature(head))
+    head.method != "OPTIONS" && (isS3ForEveryUserAgent(head, domain: domain) || hasS3UserAgent(head))
+  }
+
+  /// Returns whether the head is an S3 request regardless of its User-Agent. Any other request is one if MinIO's
+  /// libraries send it.
+  package static func isS3ForEveryUserAgent(_ head: HTTPRequestHead, domain: String?) -> Bool {
+    domain.flatMap(head.bucketInHost) != nil || hasS3OnlyFeature(head)
   }
 
   /// Parses a head that is known to be an S3 request. `host` is the bucket from the host name, if any.
@@ -69,7 +75,7 @@ package struct S3Request: Equatable, Sendable {
     // AWS's libraries send `amz-sdk-` headers even with unsigned requests.
     if head.fields.hasFieldOfS3 || head.hasFormBody || head.fields.contains(prefix: "amz-sdk-") { return true }
     if let authorization = head.fields["Authorization"], S3Authorization.isScheme(authorization) { return true }
-    if hasS3UserAgent(head) || head.method == "POST" && head.target.asksToDelete { return true }
+    if head.method == "POST" && head.target.asksToDelete { return true }
     if head.method == "POST", STSRequest.isAddressed(by: head, isBucketHost: false) { return true }
     return head.target.isSigned || head.target.asksForS3 || head.target.asksForVersionsOfBucket
       || head.method == "GET" && head.target.isListObjectsV1

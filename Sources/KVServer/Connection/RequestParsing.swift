@@ -2,6 +2,7 @@ import KVCore
 import KVDialect
 import KVHTTP
 import KVLinux
+import KVS3
 import KVWire
 
 /// Parses the request at the start of the unread bytes. Returns nil while the request's head is incomplete.
@@ -26,10 +27,31 @@ func parseRequestHead(
     let arrival = arrival(head, &life, &body, s3, crossOrigin, &responseOptions)
     let isS3 = if case .s3 = arrival { true } else { false }
     responseOptions.fields = crossOrigin.fields(for: head, isS3: isS3)
+    if let s3, dependsOnUserAgent(head, isS3: isS3, s3) { responseOptions.fields.addUserAgentToVary() }
     if crossOrigin.servesPage { responseOptions.folder = NodeRequest.folder(meantBy: head) }
     responseOptions.isHealthProbe = head.isHealthProbeOfMinIO
     shown = Client.PresentedCredentials(head)
     return arrival
+  }
+}
+
+/// Returns whether a cache may store the response, and the User-Agent decides between plain HTTP and S3. The two differ
+/// in their ETags and statuses.
+private func dependsOnUserAgent(_ head: HTTPRequestHead, isS3: Bool, _ s3: S3Settings) -> Bool {
+  guard head.method == "GET" || head.method == "HEAD" else { return false }
+  return isS3
+    ? !S3Request.isS3ForEveryUserAgent(head, domain: s3.domain) : !head.fields.contains(PeerProtocol.nodeField)
+}
+
+extension HTTPFields {
+  private static let varyByUserAgent: HTTPFields = ["Vary": "User-Agent"]
+
+  /// Leaves a single Vary field, because some caches read only one.
+  fileprivate mutating func addUserAgentToVary() {
+    guard !isEmpty else { return self = Self.varyByUserAgent }
+    let names = all("Vary") + ["User-Agent"]
+    if names.count > 1 { self = selected { name, _ in !name.startsIgnoringCase(with: "vary") } }
+    append("Vary", names.joined(separator: ", "))
   }
 }
 

@@ -52,6 +52,45 @@ signed() {
   http --aws-sigv4 aws:amz:us-east-1:s3 --user "main:$SECRET" -H 'x-amz-content-sha256: UNSIGNED-PAYLOAD' "${@:3}" "$(url "$1" "$2")"
 }
 
+# create_tagged BUCKET TAGS
+create_tagged() { signed 1 "$1" -X PUT --data "<CreateBucketConfiguration><Tags>$2</Tags></CreateBucketConfiguration>"; }
+
+@test "a new bucket gets the tags of CreateBucket, an existing one keeps its own, and invalid tags create nothing" {
+  local tag='<Tag><Key>team</Key><Value>a</Value></Tag>'
+  assert_equal 200 "$(create_tagged tagged "$tag")"
+  assert_equal 200 "$(create_tagged tagged "${tag/team/other}")"
+  assert_equal 200 "$(signed 2 'tagged?tagging=')"
+  assert_matches "<TagSet>$tag</TagSet>" "$(cat body)"
+  assert_equal 400 "$(create_tagged mistagged "$tag$tag")"
+  assert_matches '<Code>InvalidTag</Code>' "$(cat body)"
+  assert_equal 404 "$(signed 2 'mistagged?location=')"
+}
+
+@test "a listener for events is refused, and an object's URL may still have a parameter of that name" {
+  assert_equal 200 "$(signed 1 watched -X PUT)"
+  assert_equal 200 "$(signed 1 watched/key -X PUT --data value)"
+  assert_equal 501 "$(signed 1 'watched?events=s3%3AObjectCreated%3A%2A&ping=10&prefix=&suffix=')"
+  assert_equal 501 "$(signed 1 '?events=s3%3ABucketCreated%3A%2A&ping=10')"
+  assert_equal 200 "$(signed 1 'watched/key?events=1')"
+}
+
+# header_of_public NAME CURL-ARGUMENT...: that header of the response to a client without an access key.
+header_of_public() { curl --disable --silent --output body --write-out "%header{$1}" "${@:2}" "$(url 1 public/varying)"; }
+
+@test "responses that depend on the user agent say so to caches" {
+  local agent tag
+  assert_equal 200 "$(signed 1 public -X PUT)"
+  assert_equal 200 "$(signed 1 public/varying -X PUT --data value)"
+  [[ $(header_of_public etag) != "$(header_of_public etag --user-agent duckdb/v1.5.1)" ]]
+  for agent in curl/8 duckdb/v1.5.1 'MinIO (linux; amd64) minio-go/v7'; do
+    tag=$(header_of_public etag --user-agent "$agent")
+    assert_equal User-Agent "$(header_of_public vary --user-agent "$agent")"
+    assert_equal User-Agent "$(header_of_public vary --user-agent "$agent" --head)"
+    assert_equal User-Agent "$(header_of_public vary --user-agent "$agent" -H "If-None-Match: $tag")"
+    assert_equal '' "$(header_of_public vary --user-agent "$agent" -H 'x-amz-content-sha256: UNSIGNED-PAYLOAD')"
+  done
+}
+
 @test "a wrong signature is not answered with a cookie that it names as signed" {
   assert_equal 403 "$(signed 2 public/key --user main:wrong -H 'Cookie: session=hidden')"
   assert_matches '<StringToSign>' "$(cat body)"

@@ -74,21 +74,13 @@ struct S3Buckets: Sendable {
   func createBucket(
     _ exchange: S3Exchange, _ document: [UInt8], at client: borrowing Client
   ) async throws(ExchangeError) -> Response {
-    if !document.isEmpty {
-      let wanted = try mappingFailures { () throws(S3Error) in try S3BucketLocation.region(try XMLDocument.s3(document))
-      }
-      if let wanted, let region = exchange.cluster.configuration.s3.region, wanted != region {
-        throw ExchangeError(
-          S3Error(
-            .invalidLocationConstraint, "the region is \(region) (Region=)", details: [.locationConstraint: wanted]))
-      }
-    }
+    let tags = try mappingFailures { () throws(S3Error) in try Self.checkedTags(in: document, exchange) }
     let acl = try Self.acl(named: exchange.head.fields["x-amz-acl"] ?? "", exchange)
     let isSo = acl == .private || exchange.has(acl)
     if !isSo { try await checkMayManage(exchange, at: client) }
     let hasLocks = try mappingFailures { () throws(S3Error) in try exchange.head.asksForLocks }
     // Create the bucket before setting its ACL: if the node is killed in between, nothing is public.
-    let isNew = try await createIfAbsent(exchange, hasLocks: hasLocks, at: client)
+    let isNew = try await createIfAbsent(exchange, tags: tags, hasLocks: hasLocks, at: client)
     if hasLocks { try await finishEnablingObjectLock(exchange) }
     if isNew {
       if acl != .private { try await setACL(acl, exchange, S3Properties(), at: client) }
@@ -99,8 +91,21 @@ struct S3Buckets: Sendable {
     return .written(HTTPResponseHead(status: 200, fields: ["Location": "/\(exchange.bucket)"]), [])
   }
 
+  /// Checks the region in the body of CreateBucket, and returns its tags.
+  private static func checkedTags(in document: [UInt8], _ exchange: S3Exchange) throws(S3Error) -> [S3Tags.Tag] {
+    guard !document.isEmpty else { return [] }
+    let configuration = try XMLDocument.s3(document)
+    if let wanted = try S3BucketLocation.region(configuration), let region = exchange.cluster.configuration.s3.region,
+      wanted != region
+    {
+      throw S3Error(
+        .invalidLocationConstraint, "the region is \(region) (Region=)", details: [.locationConstraint: wanted])
+    }
+    return try S3Tags(ofNewBucket: configuration).tags
+  }
+
   /// Returns whether this request has created the bucket.
-  private func createIfAbsent(_ exchange: S3Exchange, hasLocks: Bool, at client: borrowing Client)
+  private func createIfAbsent(_ exchange: S3Exchange, tags: [S3Tags.Tag], hasLocks: Bool, at client: borrowing Client)
     async throws(ExchangeError) -> Bool
   {
     let name = S3Name.bucket(exchange.bucket)
@@ -112,6 +117,7 @@ struct S3Buckets: Sendable {
     // The deletion of an earlier bucket may have been interrupted.
     try await removeVersioning(exchange)
     var properties = S3Properties()
+    properties.tags = tags
     (properties.owner, properties.pendingLockRuleName) = (exchange.owner.id, hasLocks ? Self.newRuleName() : nil)
     return try await withChangeLogged("bucket", from: AdministrativeChange.absent, to: "exists", exchange) {
       () async throws(ExchangeError) in

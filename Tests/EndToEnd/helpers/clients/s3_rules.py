@@ -135,7 +135,7 @@ def origins() -> None:
     allowed = [answer.headers[f"Access-Control-Allow-{name}"] for name in ("Origin", "Methods", "Headers")]
     assert (answer.status_code, allowed) == (200, ["https://app.example", "PUT, POST", "x-a"])
     assert anonymous("OPTIONS", "/key", headers={**asking, "Access-Control-Request-Method": "DELETE"}) == 403
-    assert stranger.get(f"{ELSEWHERE}/{BUCKET}/key", timeout=200).headers["Vary"] == "Origin"
+    assert stranger.get(f"{ELSEWHERE}/{BUCKET}/key", timeout=200).headers["Vary"] == "Origin, User-Agent"
     assert (post("https://app.example"), post("https://other.test")) == (204, 403)
     s3.delete_bucket_cors(Bucket=BUCKET)
     assert post("https://app.example") == 403
