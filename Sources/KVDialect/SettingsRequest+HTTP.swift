@@ -10,7 +10,7 @@ extension SettingsRequest {
   /// Parses the request. Returns nil if the head is another kind of request.
   init?(_ head: HTTPRequestHead, _ query: HTTPQuery) throws(Failure) {
     guard head.target.path == [HTTPByte.slash], let topic = query.parameters.first?.name,
-      ["tokens", "rules"].contains(topic) || topic == "changes" && head.method == "GET" && query.parameters.count == 1
+      ["tokens", "rules"].contains(topic) || Self.isAboutChanges(head.method, query)
         || topic == "client" && head.method == "GET",
       ["GET", "PUT", "DELETE"].contains(head.method)
     else { return nil }
@@ -21,7 +21,8 @@ extension SettingsRequest {
       case ("tokens", "PUT", nil): self = .addToken
       case ("tokens", "DELETE", "name") where parameters.count == 1:
         self = .revokeToken(name: try AccessKeyName.parse(parameters[0].text))
-      case ("changes", _, _): self = .listChanges
+      case ("changes", "GET", _): self = .listChanges
+      case ("changes", _, _): self = .discardUnreadableHistory
       case ("client", _, _): self = .describeClient(host: try Self.host(parameters))
       case ("rules", "GET", nil): self = .listRules
       case ("rules", "PUT", "resume") where parameters.count == 1 && parameters[0].value.isEmpty: self = .resumeExpiry
@@ -96,6 +97,7 @@ extension SettingsRequest {
       case .revokeToken(let name): ("DELETE", ["tokens", "name=\(Self.encoded(name.utf8))"])
       case .listRules: ("GET", ["rules"])
       case .listChanges: ("GET", ["changes"])
+      case .discardUnreadableHistory: ("DELETE", ["changes", "unreadable"])
       case .describeClient(nil): ("GET", ["client"])
       case .describeClient(let host?): ("GET", ["client", "host=\(Self.encoded("\(PeerAddress(host: host))".utf8))"])
       case .readReport(let prefix): ("GET", ["rules", "follower=\(Self.encoded(prefix))"])

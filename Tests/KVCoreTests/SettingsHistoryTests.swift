@@ -73,6 +73,37 @@ import Testing
     #expect((try? SettingsHistory(damaged))?.entries.allSatisfy { !$0.change.line.contains("\n") } ?? true)
   }
 
+  /// Reads settings that consist of the given history.
+  private func settings(withHistory history: [UInt8]) throws -> SharedSettings {
+    var reader = ByteReader(bytes(SharedSettings(tokens: TokenList([]), rules: [], policyTexts: ["/history": history])))
+    return try SharedSettings(reading: &reader)
+  }
+
+  @Test func overlongTextOfAnEarlierReleaseIsReadAndWrittenSoThatItCanReadItToo() throws {
+    var writer = ByteWriter()
+    writer.write(["short", "e" + String(repeating: "\u{20D0}", count: 10_000)]) { writer, after in
+      for text in ["expiry rule of b/", "none", after, "alice", "192.0.2.1", "node1"] { writer.write(text) }
+      for number: UInt64 in [1_800_000_000, 1] { writer.write(number) }
+    }
+    writer.write(UInt32(0))
+    let read = try settings(withHistory: writer.bytes)
+    #expect(read.unreadableHistories.isEmpty)
+    #expect(read.history.entries.map(\.origin.author) == [Self.author, Self.author])
+    #expect(read.history.entries.last?.change.after.unicodeScalars.last == "…")
+    #expect(read.history.bytes.count < 16 << 10)
+    #expect(try settings(withHistory: read.history.bytes) == read)
+  }
+
+  @Test func anUnreadableHistoryOutlastsChangesUntilItIsDiscarded() throws {
+    let unreadable: [UInt8] = [0, 0, 0, 1, 0xFF]
+    var reader = ByteReader(bytes(try changed(settings(withHistory: unreadable)) { try $0.add(token("carol", 1)) }))
+    let later = try SharedSettings(reading: &reader)
+    #expect(later.unreadableHistories == [unreadable])
+    #expect(later.policyTexts.isEmpty)
+    let discarded = changed(later) { $0.unreadableHistories = [] }
+    #expect(discarded.history.entries.map(\.change.subject) == ["key carol", "unreadable history"])
+  }
+
   @Test(arguments: [(400, true, true), (600, true, false), (600, false, true), (700, false, false)])
   func rulesLeaveRoomAndCanAlwaysShrink(count: Int, isConfined: Bool, fits: Bool) throws {
     var settings = SharedSettings()

@@ -55,6 +55,12 @@ package struct SettingsVersion: Hashable, Sendable {
 
   package func hash(into hasher: inout Hasher) { hasher.combine(stamp) }
 
+  /// Returns whether a host should replace its copy `other` with this version. Releases before 0.15.0 dropped a history
+  /// that they could not read from their copies, while the record of the same revision still has it.
+  package func supersedes(_ other: SettingsVersion) -> Bool {
+    other.stamp < stamp || other.stamp == stamp && settings.hasHistory && !other.settings.hasHistory
+  }
+
   /// Returns these settings with their differences from `earlier` added to their history.
   package func recording(since earlier: SettingsVersion, by author: AdministrativeChange.Author, at time: HTTPDate)
     -> SettingsVersion

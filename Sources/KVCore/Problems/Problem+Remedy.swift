@@ -48,6 +48,7 @@ extension Problem {
     case .notAdopted: commandOnHost("kvctl adopt")
     case .partsMissing, .quarantined, .stranded: commandOnHost("kvctl check")
     case .expiryPaused: command("kvctl rule resume", on: .anyHost)
+    case .historyUnreadable: command("kvctl history --discard-unreadable", on: .anyHost)
     case .versionsWithoutRule, .prefixNearlyFull, .publicValues: command("kvctl rule list", on: .anyHost)
     case .listsDiffer, .waitingForLists, .refusedByHosts, .accessDiffers, .settingsDiffer:
       command(Self.reload, on: .everyHost)

@@ -33,6 +33,8 @@ extension Problem {
     case .expiryPaused:
       return "after a restore, nothing expires until kvctl rule resume"
         + (reason.isEmpty ? "" : ", except on \(reason): upgrade there")
+    case .historyUnreadable:
+      return "\(Quantity.bytes(figures["bytes"] ?? 0)) of the history cannot be read; later changes are recorded"
     case .versionsWithoutRule:
       return "\(Counted(count, "old version has", "old versions have")) no rule, such as of '\(reason)'"
     case .other where name != code.rawValue:

@@ -39,6 +39,7 @@ package struct Problem: Equatable, Sendable {
     case expiryPaused = "expiry_paused"
     case expiryFailing = "expiry_failing"
     case rulesUnknown = "rules_unknown"
+    case historyUnreadable = "history_unreadable"
     case versionsWithoutRule = "versions_without_rule"
     case following
     case followerBehind = "follower_behind"

@@ -164,6 +164,10 @@ package struct Wording: Equatable, Sendable {
     .expiryFailing: Wording(
       .warning, .space, "cannot find or delete what has expired",
       advice: "Bring back the hosts and disks that are down. If a key cannot be kept as a version, change its rules."),
+    .historyUnreadable: Wording(
+      .warning, .access, "has an unreadable history of access keys and rules",
+      "have an unreadable history of access keys and rules",
+      advice: "The hosts' journals have the same changes. Discard the unreadable part once you no longer need it."),
     .rulesUnknown: Wording(
       .critical, .down, "cannot read the access keys and rules, and changes no value",
       "cannot read the access keys and rules, and change no value",

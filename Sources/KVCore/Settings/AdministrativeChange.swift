@@ -65,8 +65,8 @@ extension TokenList {
 }
 
 extension SharedSettings {
-  /// Returns the differences from `earlier`: one change per access key, one per kind of rule and prefix, and one if
-  /// expiry was paused or resumed.
+  /// Returns the differences from `earlier`: one change per access key, one per kind of rule and prefix, one if expiry
+  /// was paused or resumed, and one if an unreadable history was discarded.
   package func changes(since earlier: SharedSettings) -> [AdministrativeChange] {
     struct Place: Hashable {
       let prefix: [UInt8]
@@ -83,5 +83,12 @@ extension SharedSettings {
     let states = [earlier, self].map { $0.isExpiryPaused ? "paused" : "running" }
     return tokens.changes(since: earlier.tokens) + ofRules.sorted { $0.subject < $1.subject }
       + (states[0] == states[1] ? [] : [AdministrativeChange("all expiry", before: states[0], after: states[1])])
+      + discardedHistories(since: earlier)
+  }
+
+  private func discardedHistories(since earlier: SharedSettings) -> [AdministrativeChange] {
+    guard unreadableHistories.isEmpty, !earlier.unreadableHistories.isEmpty else { return [] }
+    let size = Quantity.bytes(earlier.unreadableHistories.joined().count)
+    return [AdministrativeChange("unreadable history", before: size, after: AdministrativeChange.absent)]
   }
 }

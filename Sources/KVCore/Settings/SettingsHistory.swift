@@ -23,7 +23,10 @@ package struct SettingsHistory: Equatable, Sendable {
 
   package static let entriesMax = 256
   static let entriesBytesMax = 64 << 10
-  private static let textCharactersMax = 1000
+  /// The length at which the states in a new entry are cut, so that one entry does not displace many others.
+  private static let stateBytesMax = 1000
+  /// The longest text that releases before 0.15.0 read. They discard a history that has a longer one.
+  private static let textBytesMax = 16 << 10
 
   /// The changes, oldest first.
   package private(set) var entries: [Entry] = []
@@ -37,6 +40,7 @@ package struct SettingsHistory: Equatable, Sendable {
 
   /// Adds the changes between two states.
   mutating func record(from earlier: SharedSettings, to settings: SharedSettings, _ origin: Origin) {
+    let origin = origin.storable
     let known = Set(earlier.tokens.tokens.map(Self.shortDigest))
     let kept = settings.tokens.tokens.map(Self.shortDigest).compactMap { mark in
       (known.contains(mark) ? creators[mark] : origin).map { (mark, $0) }
@@ -67,7 +71,13 @@ package struct SettingsHistory: Equatable, Sendable {
   private static func shortDigest(_ token: Token) -> [UInt8] { Array(token.digest.prefix(8)) }
 
   private static func truncated(_ text: String) -> String {
-    text.count > textCharactersMax ? text.prefix(textCharactersMax) + "…" : text
+    PrintableText.truncated(text, bytesMax: stateBytesMax)
+  }
+
+  /// Sanitizes a text, because it is written to the log, and cuts it to the length that every release reads.
+  fileprivate static func storableLine(_ bytes: some Collection<UInt8>) -> String {
+    let text = PrintableText.sanitize(bytes)
+    return text.utf8.count > textBytesMax ? truncated(text) : text
   }
 
   var bytes: [UInt8] {
@@ -117,6 +127,14 @@ extension SettingsHistory.Entry {
 }
 
 extension SettingsHistory.Origin {
+  /// The origin as it reads back after it has been stored.
+  fileprivate var storable: Self {
+    let line = { (text: String) in SettingsHistory.storableLine(text.utf8) }
+    let author = AdministrativeChange.Author(
+      tokenName: line(author.tokenName), address: line(author.address), host: line(author.host))
+    return Self(author, time: time, revision: revision)
+  }
+
   fileprivate func write(to writer: inout ByteWriter) {
     for text in [author.tokenName, author.address, author.host] { writer.write(text) }
     writer.write(Int64(time.secondsSince1970))
@@ -132,8 +150,21 @@ extension SettingsHistory.Origin {
 }
 
 extension ByteReader {
-  /// Reads a string and sanitizes it, because it is written to the log.
-  fileprivate mutating func line() throws(Malformed) -> String { PrintableText.sanitize(try bytes(max: 16 << 10)) }
+  /// Reads a text of any length, because releases before 0.15.0 limited only its number of characters.
+  fileprivate mutating func line() throws(Malformed) -> String { SettingsHistory.storableLine(try bytes(max: .max)) }
+}
+
+extension SharedSettings {
+  /// The response to `GET /?changes`.
+  package var historyDocument: JSONObject {
+    var object = JSONObject()
+    object.add("changes", history.entries.reversed().map(\.json))
+    if !unreadableHistories.isEmpty { object.add("unreadable", unreadableHistories.map(Hexadecimal.digits)) }
+    return object
+  }
+
+  /// Whether there is any history, readable or not.
+  package var hasHistory: Bool { history != SettingsHistory() || !unreadableHistories.isEmpty }
 }
 
 /// Divides the record's capacity among access keys, rules and the history.

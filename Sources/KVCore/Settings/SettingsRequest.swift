@@ -17,6 +17,8 @@ package enum SettingsRequest: Equatable, Sendable {
   case resumeExpiry
   /// Lists the most recent changes to access keys and rules.
   case listChanges
+  /// Discards the histories that were set aside because they could not be read.
+  case discardUnreadableHistory
   /// Rereads the report of the prefix's follower, and then lists the rules.
   case readReport(prefix: [UInt8])
   case report(prefix: [UInt8], FollowerReport)
@@ -29,7 +31,7 @@ package enum SettingsRequest: Equatable, Sendable {
     switch self {
     case .listTokens, .addToken, .revokeToken: "TOKENS"
     case .listRules, .setRules, .removeRules, .resumeExpiry, .readReport, .report: "RULES"
-    case .listChanges: "CHANGES"
+    case .listChanges, .discardUnreadableHistory: "CHANGES"
     case .describeClient: "CLIENT"
     }
   }
@@ -37,7 +39,8 @@ package enum SettingsRequest: Equatable, Sendable {
   /// The required authorization. Nil for the requests that show each client only what it may see.
   var requiredPermission: RequiredPermission? {
     switch self {
-    case .listTokens, .addToken, .revokeToken, .resumeExpiry, .listChanges: RequiredPermission(.manage)
+    case .listTokens, .addToken, .revokeToken, .resumeExpiry, .listChanges, .discardUnreadableHistory:
+      RequiredPermission(.manage)
     case .listRules, .describeClient: nil
     case .setRules(let prefix, _), .removeRules(let prefix, _), .readReport(let prefix), .report(let prefix, _):
       RequiredPermission(.manage, keyOrPrefix: prefix)

@@ -10,6 +10,7 @@ extension SharedSettings {
   private static let pausedName = "/paused"
   private static let restoredName = "/restored"
   private static let historyName = "/history"
+  private static let unreadableHistoriesName = "/unreadable"
   /// Temporary keep rules are stored there too, each with its position among the rules. A host that goes back to a
   /// release without them then keeps its access keys and its other rules.
   private static let temporaryKeepsName = "/temporary-keep"
@@ -24,10 +25,13 @@ extension SharedSettings {
 
   private var namedTexts: [String: [UInt8]] {
     var texts = policyTexts
-    for (name, prefixes) in [(Self.releasedName, releasedPrefixes), (Self.pendingName, pendingPrefixes)]
-    where !prefixes.isEmpty {
+    let lists = [
+      (Self.releasedName, releasedPrefixes), (Self.pendingName, pendingPrefixes),
+      (Self.unreadableHistoriesName, unreadableHistories),
+    ]
+    for (name, list) in lists where !list.isEmpty {
       var writer = ByteWriter()
-      writer.write(prefixes) { $0.write($1) }
+      writer.write(list) { $0.write($1) }
       texts[name] = writer.bytes
     }
     if isExpiryPaused { texts[Self.pausedName] = [] }
@@ -65,17 +69,27 @@ extension SharedSettings {
       (try reader.text(max: Key.bytesMax), try reader.bytes(max: Self.textBytesMax))
     }
     var texts = Dictionary(policies) { first, _ in first }
-    let released = try Self.prefixes(texts.removeValue(forKey: Self.releasedName), max: Self.releasedPrefixesMax.count)
-    let pending = try Self.prefixes(texts.removeValue(forKey: Self.pendingName), max: Self.rulesMax)
+    let released = try Self.list(texts.removeValue(forKey: Self.releasedName), max: Self.releasedPrefixesMax.count)
+    let pending = try Self.list(texts.removeValue(forKey: Self.pendingName), max: Self.rulesMax)
     try Self.insertTemporaryKeeps(texts.removeValue(forKey: Self.temporaryKeepsName), into: &rules)
     let isPaused = texts.removeValue(forKey: Self.pausedName) != nil
     var restored = texts.removeValue(forKey: Self.restoredName).map(ByteReader.init)
     let recorded = texts.removeValue(forKey: Self.historyName)
+    let unreadable = texts.removeValue(forKey: Self.unreadableHistoriesName)
     self.init(tokens: tokens, rules: rules, policyTexts: texts)
-    // An unreadable history is dropped, so that it cannot make the access keys and rules unusable.
-    history = recorded.flatMap { try? SettingsHistory($0) } ?? SettingsHistory()
+    readHistory(recorded, unreadable: unreadable)
     (isExpiryPaused, releasedPrefixes, pendingPrefixes) = (isPaused, released, pending)
     restoredAtMilliseconds = try restored?.milliseconds()
+  }
+
+  /// Reads the history. One that cannot be read is set aside, so that it neither makes the access keys and rules
+  /// unusable nor is replaced by the next change.
+  private mutating func readHistory(_ bytes: [UInt8]?, unreadable: [UInt8]?) {
+    if let unreadable {
+      unreadableHistories = (try? Self.list(unreadable, max: .max, bytesMax: Self.textBytesMax)) ?? [unreadable]
+    }
+    guard let bytes else { return }
+    do { history = try SettingsHistory(bytes) } catch { unreadableHistories.append(bytes) }
   }
 
   private static func insertTemporaryKeeps(_ bytes: [UInt8]?, into rules: inout [PrefixRule])
@@ -90,12 +104,15 @@ extension SharedSettings {
     for (position, rule) in entries { rules.insert(rule, at: min(position, rules.count)) }
   }
 
-  private static func prefixes(_ bytes: [UInt8]?, max: Int) throws(ByteReader.Malformed) -> [[UInt8]] {
+  /// Reads a list of prefixes, or of other byte strings.
+  private static func list(_ bytes: [UInt8]?, max: Int, bytesMax: Int = Key.bytesMax) throws(ByteReader.Malformed)
+    -> [[UInt8]]
+  {
     guard var reader = bytes.map(ByteReader.init) else { return [] }
-    let prefixes = try reader.list(max: max) { reader throws(ByteReader.Malformed) in
-      try reader.bytes(max: Key.bytesMax)
+    let list = try reader.list(max: max) { reader throws(ByteReader.Malformed) in
+      try reader.bytes(max: bytesMax)
     }
     try reader.end()
-    return prefixes
+    return list
   }
 }

@@ -27,6 +27,8 @@ package struct SharedSettings: Equatable, Sendable {
   package var restoredAtMilliseconds: Int64?
 
   package internal(set) var history = SettingsHistory()
+  /// The bytes of earlier histories that could not be read. They are kept until the administrator discards them.
+  package var unreadableHistories: [[UInt8]] = []
 
   package init() {}
 

@@ -124,7 +124,7 @@ package final class SettingsCopy: Sendable {
   @discardableResult
   package func adopt(_ version: SettingsVersion, since generation: Int? = nil) async -> Bool {
     let earlier = state.withLock { state -> SettingsVersion? in
-      guard state.wanted.version.stamp < version.stamp, generation ?? state.generation == state.generation else {
+      guard version.supersedes(state.wanted.version), generation ?? state.generation == state.generation else {
         return nil
       }
       state.wanted.mayLackSettings = false

@@ -69,6 +69,10 @@ final class RuleNotices: Sendable {
       let heedless = current.value.topology.otherStoringPeers.filter { watch.lacks(.expiryPause, $0) }
       problems.append(Problem(.expiryPaused, heedless.map(\.name).listed))
     }
+    let unreadable = current.value.settings.unreadableHistories
+    if !unreadable.isEmpty {
+      problems.append(Problem(.historyUnreadable, figures: ["bytes": unreadable.reduce(0) { $0 + $1.count }]))
+    }
     if let reason = expiryFailure.withLock({ $0 }) { problems.append(Problem(.expiryFailing, Self.shortened(reason))) }
     if let text = quotaUsages.filter({ !$0.isComplete }).summary { problems.append(Problem(.sizeUncounted, text)) }
     let unruled = versionsWithoutRule.withLock { $0 }

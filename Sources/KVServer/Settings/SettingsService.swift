@@ -39,10 +39,9 @@ struct SettingsService: Sendable {
     case .report(let prefix, let report):
       try await reports?.store(report, of: prefix, by: caller.name)
       return Self.successResponse([])
-    case .listChanges:
-      var object = JSONObject()
-      object.add("changes", cluster.settings.history.entries.reversed().map(\.json))
-      return .json(object.bytes)
+    case .listChanges: return .json(cluster.settings.historyDocument.bytes)
+    case .discardUnreadableHistory:
+      return Self.successResponse(try await record.change(subject) { $0.unreadableHistories = [] })
     case .resumeExpiry: return Self.successResponse(try await record.resumeExpiry(subject))
     case .setRules(let prefix, let effects):
       return Self.successResponse(try await set(effects, for: prefix, subject, caller, isConfined: isConfined))

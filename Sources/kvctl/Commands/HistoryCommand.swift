@@ -1,5 +1,6 @@
 import ArgumentParser
 import KVCore
+import KVLinux
 
 /// `kvctl history`.
 struct HistoryCommand: ParsableCommand {
@@ -9,13 +10,23 @@ struct HistoryCommand: ParsableCommand {
     discussion:
       "The cluster keeps up to \(SettingsHistory.entriesMax) changes. Every host's journal records all changes.")
 
+  @Flag(help: "First discard the part of the history that cannot be read, if there is one.")
+  var discardUnreadable = false
+
   @OptionGroup var nodeOptions: NodeOptions
   @OptionGroup(visibility: .private) var progress: ProgressOption
   @OptionGroup var json: JSONOption
 
   func run() throws {
     try exitingOnError { () throws(CommandError) in
-      _ = try SettingsClient(try nodeOptions.load()).show(.listChanges, isJSON: json.isOn, table: Self.table)
+      let client = SettingsClient(try nodeOptions.load())
+      if discardUnreadable {
+        try Runtime.run { () async throws(CommandError) in try await client.change(.discardUnreadableHistory) }
+      }
+      guard try client.show(.listChanges, isJSON: json.isOn, table: Self.table).hasUnreadableHistory else { return }
+      Process.writeError(
+        "kvctl: warning: earlier changes cannot be read; --json shows their bytes, "
+          + "and --discard-unreadable removes them\n")
     }
   }
 

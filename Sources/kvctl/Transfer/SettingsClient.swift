@@ -88,6 +88,7 @@ struct SettingsResponse {
   private(set) var rows: [[String: String]] = []
   private(set) var unreached: [String] = []
   private(set) var isExpiryPaused = false
+  private(set) var hasUnreadableHistory = false
   /// The region for S3 clients, which only the response to `describeClient` has.
   private(set) var region: String?
   /// The members that only the response to a `SiteRequest` has.
@@ -103,6 +104,7 @@ struct SettingsResponse {
       case "tokens", "rules", "changes": rows = try reader.readElements(Self.row)
       case "unreached": unreached = try reader.readElements(Self.printableValue)
       case "region": region = try Self.printableValue(&reader)
+      case "unreadable": hasUnreadableHistory = try !reader.readElements(Self.printableValue).isEmpty
       case "expiry": isExpiryPaused = try reader.readString() == "paused"
       case "time": self.date = try reader.readString("a time") { HTTPDate(timestamp: $0) }
       case "cluster", "store", "now", "restored": siteFields[name] = try Self.printableValue(&reader)
