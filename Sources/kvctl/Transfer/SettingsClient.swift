@@ -117,13 +117,21 @@ struct SettingsResponse {
 
   private static func row(_ reader: inout JSONReader) throws(JSONError) -> [String: String] {
     var row: [String: String] = [:]
-    try reader.readMembers { name, reader throws(JSONError) in row[name] = try printableValue(&reader) }
+    try reader.readMembers { name, reader throws(JSONError) in
+      // The node has escaped these members already, so their backslashes must stay.
+      let isEscaped = ["before", "after", "text", "failure"].contains(name) || name.hasPrefix("remark.")
+      row[name] = try printableValue(&reader, isEscaped: isEscaped)
+    }
     return row
   }
 
   private static func printableValue(_ reader: inout JSONReader) throws(JSONError) -> String {
+    try printableValue(&reader, isEscaped: false)
+  }
+
+  private static func printableValue(_ reader: inout JSONReader, isEscaped: Bool) throws(JSONError) -> String {
     switch try reader.readValue() {
-    case .string(let text): PrintableText.escape(Array(text.utf8))
+    case .string(let text): isEscaped ? PrintableText.sanitize(text.utf8) : PrintableText.escape(Array(text.utf8))
     case .integer(let number): "\(number)"
     }
   }

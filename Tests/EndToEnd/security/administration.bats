@@ -54,6 +54,23 @@ is_logged() { [[ $(grep -cE -- "$2" "$CLUSTER/node$1.log") == 1 ]]; }
   assert_matches 'public without a key: .*invoices/ \(read, list\)' "$output"
 }
 
+@test "long tags with combining marks leave the history whole, and kvctl escapes their control characters once" {
+  local marks number rules=''
+  marks=$(printf '\xe2\x83\x90%.0s' {1..255})
+  for number in {1..40}; do
+    rules+="<Rule><Status>Enabled</Status><Filter><Tag><Key>a&#9;$number</Key><Value>e$marks</Value></Tag></Filter>"
+    rules+='<Expiration><Days>9</Days></Expiration></Rule>'
+  done
+  echo "<LifecycleConfiguration>$rules</LifecycleConfiguration>" >lifecycle
+  as_alice token new dave --allow read >/dev/null
+  assert_equal 200 "$(signed alice 1 tagged -X PUT)"
+  assert_equal 200 "$(signed alice 1 'tagged?lifecycle=' -X PUT --data-binary @lifecycle)"
+  ends_with 0 kvctl_via 127.0.0.4 history
+  assert_matches 'alice .* key dave +none -> allows read' "$output"
+  [[ $output == *'if tagged a\x091=e'* ]]
+  [[ $(kvctl rule list) == *'if tagged a\x091=e'* ]]
+}
+
 @test "removed versions, lifted holds, bypassed governance and a lifted block are logged" {
   local version by='token=alice .*changed'
   assert_equal 200 "$(signed alice 1 vault -X PUT -H 'x-amz-bucket-object-lock-enabled: true')"
