@@ -6,6 +6,7 @@ import KVHTTP
 extension SettingsRequest {
   /// The maximum size of a request body, which is the line of one access key.
   package static let bodyBytesMax = 256 << 10
+  private static let keepACLParameter = "keep-acl"
 
   /// Parses the request. Returns nil if the head is another kind of request.
   init?(_ head: HTTPRequestHead, _ query: HTTPQuery) throws(Failure) {
@@ -36,9 +37,7 @@ extension SettingsRequest {
       case ("rules", "PUT", "prefix") where parameters.count > 1:
         self = .setRules(prefix: try Self.prefix(parameters[0].value), try parameters.dropFirst().map(Self.effect))
       case ("rules", "DELETE", "prefix"):
-        let kinds = try parameters.dropFirst().map(Self.kind)
-        self = .removeRules(
-          prefix: try Self.prefix(parameters[0].value), Set(kinds.isEmpty ? Array(PrefixRule.Kind.removable) : kinds))
+        self = try Self.removal(of: parameters[0].value, parameters.dropFirst())
       default:
         let rules = Self.alternatives(PrefixRule.Effect.usages)
         throw SettingError(
@@ -49,6 +48,21 @@ extension SettingsRequest {
     } catch {
       throw Failure(.badRequest, "\(topic.uppercased()): \(error); nothing was done")
     }
+  }
+
+  private static func isAboutChanges(_ method: String, _ query: HTTPQuery) -> Bool {
+    let names = query.parameters.map(\.name)
+    return method == "GET" && names == ["changes"] || method == "DELETE" && names == ["changes", "unreadable"]
+  }
+
+  private static func removal(of prefix: [UInt8], _ options: ArraySlice<HTTPQuery.Parameter>) throws(SettingError)
+    -> SettingsRequest
+  {
+    let others = options.filter { $0.name != keepACLParameter || !$0.value.isEmpty }
+    let kinds = Set(try others.map(kind))
+    return .removeRules(
+      prefix: try Self.prefix(prefix), kinds.isEmpty ? PrefixRule.Kind.removable : kinds,
+      keepsACL: others.count < options.count)
   }
 
   /// Validates a rule's prefix. An empty prefix is rejected, so that an unset shell variable cannot expire or publish
@@ -106,10 +120,14 @@ extension SettingsRequest {
       case .resumeExpiry: ("PUT", ["rules", "resume"])
       case .setRules(let prefix, let effects):
         ("PUT", ["rules", "prefix=\(Self.encoded(prefix))"] + effects.map(Self.parameter))
-      case .removeRules(let prefix, let kinds):
-        ("DELETE", ["rules", "prefix=\(Self.encoded(prefix))"] + kinds.map { "kind=\($0.rawValue)" }.sorted())
+      case .removeRules(let prefix, let kinds, let keepsACL):
+        ("DELETE", ["rules", "prefix=\(Self.encoded(prefix))"] + Self.removalOptions(kinds, keepsACL: keepsACL))
       }
     return HTTPRequestHead(method: method, target: HTTPTarget(key: [], query: Array(query.joined(separator: "&").utf8)))
+  }
+
+  private static func removalOptions(_ kinds: Set<PrefixRule.Kind>, keepsACL: Bool) -> [String] {
+    kinds.map { "kind=\($0.rawValue)" }.sorted() + (keepsACL ? [keepACLParameter] : [])
   }
 
   private static func parameter(_ effect: PrefixRule.Effect) -> String {

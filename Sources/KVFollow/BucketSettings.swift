@@ -57,8 +57,18 @@ package struct BucketSettings: Sendable {
   /// Whether the bucket's policy lets clients without an access key change values.
   package private(set) var allowsPublicWrites = false
   private let bucket: S3BucketRules
+  /// The public rules outside the policy that its denials are assumed to restrict.
+  private let assumedRules: [PrefixRule]
 
-  package init(of bucket: String) { self.bucket = S3BucketRules(of: bucket) }
+  /// `isInForce` is true for this cluster's own settings. Their policy is read even if it has a denial that restricts
+  /// only a canned ACL, or nothing any more, for which a new policy would be refused.
+  package init(of bucket: String, isInForce: Bool = false) {
+    let rules = S3BucketRules(of: bucket)
+    var everything = PublicAccess(PublicAccess.grantablePermissions, isFromCannedACL: true)
+    everything.appliesToOldVersions = true
+    self.bucket = rules
+    assumedRules = isInForce ? [PrefixRule(prefix: rules.prefix, .publicAccess(everything))] : []
+  }
 
   /// Adds a setting from the body of the response to its GET. Kinds must be added in their declared order. `root` is
   /// nil if the body is not XML.
@@ -66,7 +76,7 @@ package struct BucketSettings: Sendable {
     do throws(S3Error) {
       guard let root else {
         guard kind == .policy else { throw S3Error(.malformedXML, "it is not XML") }
-        let rules = try S3BucketPolicy(text, for: bucket).rules
+        let rules = try S3BucketPolicy(text, for: bucket, present: assumedRules).rules
         allowsPublicWrites = rules.contains { $0.publicAccess?.permissions.isSubset(of: [.read, .list]) == false }
         return set(kind, text, rules)
       }

@@ -10,7 +10,7 @@ package struct SettingsUpkeep: Equatable, Sendable {
   package enum Change: Equatable, Sendable {
     case put(BucketSettings.Kind, document: [UInt8])
     case delete(BucketSettings.Kind)
-    /// Removes the public rules of a prefix, which never makes another key public.
+    /// Removes the public rules of a prefix except that of a canned ACL, which never makes another key public.
     case close(prefix: [UInt8])
   }
 
@@ -52,7 +52,7 @@ package struct SettingsUpkeep: Equatable, Sendable {
       newlyCopied = wanted.rules.map { BucketSettings.line(.policy, $0) }
       return
     }
-    // Deleting the whole policy leaves a canned ACL alone, which closing a prefix would remove too.
+    // Deleting the whole policy leaves a canned ACL alone even on hosts of an earlier release.
     if closed == present.rules, closed.allSatisfy(isCopied) { return changes.append(.delete(.policy)) }
     for prefix in Set(closed.map(\.prefix)).sorted(by: { $0.lexicographicallyPrecedes($1) })
     where open.allSatisfy({ $0.prefix != prefix || isCopied($0) }) {
@@ -89,6 +89,13 @@ extension BucketSettings {
   /// Describes the settings of the given kinds, a line for each effect.
   package func lines(of kinds: [Kind] = Kind.allCases) -> [String] {
     kinds.flatMap { kind in (settings[kind]?.effects ?? []).map { "\(kind.displayName): \($0)" } }
+  }
+
+  /// Returns the prefixes of the policy's public rules that came from the source and that open keys below `prefix`. If
+  /// `copied` is nil, any rule may have come from the source.
+  package func copiedPublicPrefixes(overlapping prefix: [UInt8], copied: Set<String>?) -> [[UInt8]] {
+    let open = settings[.policy]?.rules.filter { $0.publicAccess != nil && $0.overlaps(prefix) } ?? []
+    return open.filter { copied?.contains(Self.line(.policy, $0)) ?? true }.map(\.prefix)
   }
 
   fileprivate static func line(_ kind: Kind, _ rule: PrefixRule) -> String {

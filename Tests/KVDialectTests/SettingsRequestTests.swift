@@ -11,7 +11,8 @@ import Testing
     SettingsRequest.listTokens, .addToken, .revokeToken(name: "a.b"), .listRules,
     .revokeToken(name: "a+b$~@example.org"), .describeClient(host: nil), .describeClient(host: .name("node1")),
     .describeClient(host: .address(.v6(1))),
-    .removeRules(prefix: prefix, [.expiry, .origins]),
+    .removeRules(prefix: prefix, [.expiry, .origins]), .removeRules(prefix: prefix, [.publicAccess], keepsACL: true),
+    .discardUnreadableHistory,
     .setRules(
       prefix: prefix,
       [

@@ -1,5 +1,6 @@
 import KVCore
 import KVFollow
+import KVHTTP
 import KVLinux
 import KVS3
 import TestSupport
@@ -10,8 +11,8 @@ private struct ModelBucket {
   let bucket = S3BucketRules(of: "bbb")
   var stored = SharedSettings()
 
-  func read() throws -> BucketSettings {
-    var settings = BucketSettings(of: "bbb")
+  func read(isInForce: Bool = false) throws -> BucketSettings {
+    var settings = BucketSettings(of: "bbb", isInForce: isInForce)
     let documents: [(BucketSettings.Kind, [UInt8]?)] = [
       (.lifecycle, try? bucket.lifecycleDocument(stored)), (.cors, try? bucket.corsDocument(stored)),
       (.policy, try? bucket.policyDocument(stored)),
@@ -31,7 +32,7 @@ private struct ModelBucket {
     case .put(.cors, let text): try bucket.setCORS(S3CORS(XMLDocument.parse(text), for: bucket), in: &stored)
     case .delete(.lifecycle): try bucket.setLifecycle(nil, in: &stored)
     case .delete(.policy): bucket.setPolicy(nil, in: &stored)
-    case .close(let prefix): _ = stored.remove([.publicAccess], of: prefix)
+    case .close(let prefix): _ = stored.remove([.publicAccess], of: prefix, keepsACL: true)
     default: Issue.record("unexpected change: \(change)")
     }
   }
@@ -48,7 +49,7 @@ private struct ModelBucket {
   }
 
   mutating func follow(_ source: ModelBucket, copied: Set<String>) throws {
-    for change in SettingsUpkeep(source: try source.read(), target: try read(), copied: copied).changes {
+    for change in SettingsUpkeep(source: try source.read(), target: try read(isInForce: true), copied: copied).changes {
       try apply(change)
     }
   }
@@ -103,12 +104,14 @@ private struct ModelBucket {
     if hasOwnRule { target.stored.set(own.effect, for: own.prefix) }
     if random.once(in: 4) { target.bucket.setACL(.publicRead, in: &target.stored) }
     if random.once(in: 4) { target.set(.publicAccess(PublicAccess([.read])), for: "") }
-    for change in SettingsUpkeep(source: try later.read(), target: try target.read(), copied: copied).changes {
+    let (acl, present) = (target.bucket.acl(in: target.stored), try target.read(isInForce: true))
+    for change in SettingsUpkeep(source: try later.read(), target: present, copied: copied).changes {
       let before = target.publicRequests
       try target.apply(change)
       #expect(target.publicRequests.isSubset(of: before))
     }
     #expect(target.stored.rules.contains(own) == hasOwnRule)
+    #expect(target.bucket.acl(in: target.stored) == acl)
   }
 
   @Test(arguments: 0..<300 as Range<UInt64>)
@@ -144,6 +147,31 @@ private struct ModelBucket {
     let copied = try target.copy(ModelBucket(policy: [Self.statement("Allow", "GetObject", "*")]))
     try target.follow(ModelBucket(), copied: copied)
     #expect(target.stored.rules == own)
+  }
+
+  @Test func aDenialThatRestrictsOnlyACannedACLDoesNotHideTheCopiedRules() throws {
+    let (upload, denial) = (Self.statement("Allow", "PutObject", "b/*"), Self.statement("Deny", "GetObject", "a/*"))
+    var target = ModelBucket()
+    let copied = try target.copy(ModelBucket(policy: [Self.statement("Allow", "GetObject", "*"), upload, denial]))
+    target.bucket.setACL(.publicRead, in: &target.stored)
+    try target.follow(ModelBucket(policy: [upload]), copied: copied)
+    #expect(target.publicRequests.isSuperset(of: ["read x false", "write b/x false"]))
+    try target.follow(ModelBucket(), copied: copied)
+    #expect(target.publicRequests.isDisjoint(with: ["read a/x false", "write b/x false"]))
+  }
+
+  @Test func onlyCopiedRulesThatOpenTheFollowedPrefixDependOnThePolicyOfTheSource() throws {
+    var target = ModelBucket()
+    let copied = try target.copy(ModelBucket(policy: [Self.statement("Allow", "GetObject", "a/*")]))
+    target.set(.publicAccess(PublicAccess([.read])), for: "bbb/own/")
+    func prefixes(_ followed: String, _ copied: Set<String>?) throws -> [String] {
+      try target.read().copiedPublicPrefixes(overlapping: Array(followed.utf8), copied: copied)
+        .map(PrintableText.escape)
+    }
+    #expect(try prefixes("bbb/", copied) == ["bbb/a/"])
+    #expect(try prefixes("bbb/a/s/", copied) == ["bbb/a/"])
+    #expect(try prefixes("bbb/own/", copied) == [])
+    #expect(try prefixes("bbb/", nil) == ["bbb/a/", "bbb/own/"])
   }
 
   @Test func onlyTheExpiryThatTheSourceHasDroppedIsRemovedAndNoneIsAdded() throws {

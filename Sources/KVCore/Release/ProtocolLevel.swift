@@ -18,7 +18,7 @@ package struct ProtocolLevel: Hashable, Sendable {
     case sizes
     case longTransfers
     case temporaryKeep, followerDetails
-    case foreignKeyIDs
+    case foreignKeyIDs, removalKeepingACL
 
     /// The first level that has the feature.
     package var level: ProtocolLevel {
@@ -36,7 +36,7 @@ package struct ProtocolLevel: Hashable, Sendable {
       case .sizes: ProtocolLevel(12)
       case .longTransfers: ProtocolLevel(13)
       case .temporaryKeep, .followerDetails: ProtocolLevel(14)
-      case .foreignKeyIDs: ProtocolLevel(15)
+      case .foreignKeyIDs, .removalKeepingACL: ProtocolLevel(15)
       }
     }
   }

@@ -11,7 +11,8 @@ package enum SettingsRequest: Equatable, Sendable {
   case listRules
   /// Sets rules for a prefix. Each effect replaces the existing rule of its kind.
   case setRules(prefix: [UInt8], [PrefixRule.Effect])
-  case removeRules(prefix: [UInt8], Set<PrefixRule.Kind>)
+  /// Removes rules of a prefix. With `keepsACL`, the public rule of a bucket's canned ACL stays.
+  case removeRules(prefix: [UInt8], Set<PrefixRule.Kind>, keepsACL: Bool = false)
 
   /// Ends the pause of expiry that follows a restore.
   case resumeExpiry
@@ -42,7 +43,7 @@ package enum SettingsRequest: Equatable, Sendable {
     case .listTokens, .addToken, .revokeToken, .resumeExpiry, .listChanges, .discardUnreadableHistory:
       RequiredPermission(.manage)
     case .listRules, .describeClient: nil
-    case .setRules(let prefix, _), .removeRules(let prefix, _), .readReport(let prefix), .report(let prefix, _):
+    case .setRules(let prefix, _), .removeRules(let prefix, _, _), .readReport(let prefix), .report(let prefix, _):
       RequiredPermission(.manage, keyOrPrefix: prefix)
     }
   }
@@ -93,8 +94,10 @@ extension SharedSettings {
   }
 
   /// Removes the prefix's rules of the given kinds. Returns false if there are none.
-  package mutating func remove(_ kinds: Set<PrefixRule.Kind>, of prefix: [UInt8]) -> Bool {
-    let isRemoved = { (rule: PrefixRule) in rule.prefix == prefix && kinds.contains(rule.kind) }
+  package mutating func remove(_ kinds: Set<PrefixRule.Kind>, of prefix: [UInt8], keepsACL: Bool = false) -> Bool {
+    let isRemoved = { (rule: PrefixRule) in
+      rule.prefix == prefix && kinds.contains(rule.kind) && !(keepsACL && rule.publicAccess?.isFromCannedACL == true)
+    }
     let removed = rules.filter(isRemoved)
     replaceRules(where: isRemoved, by: [])
     guard removed.contains(where: { $0.publicAccess != nil }) else { return !removed.isEmpty }

@@ -45,11 +45,11 @@ struct SettingsService: Sendable {
     case .resumeExpiry: return Self.successResponse(try await record.resumeExpiry(subject))
     case .setRules(let prefix, let effects):
       return Self.successResponse(try await set(effects, for: prefix, subject, caller, isConfined: isConfined))
-    case .removeRules(let prefix, let kinds):
+    case .removeRules(let prefix, let kinds, let keepsACL):
       var isFound = false
       let absent = try await record.change(subject) { settings throws(Failure) in
         let earlier = settings
-        isFound = settings.remove(kinds, of: prefix) || isFound
+        isFound = settings.remove(kinds, of: prefix, keepsACL: keepsACL) || isFound
         settings.closeTemporaryKeeps(atMilliseconds: Instant.wallMilliseconds)
         try settings.checkQuotas(after: earlier, isConfined: isConfined, subject)
       }

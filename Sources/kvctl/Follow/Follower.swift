@@ -148,7 +148,7 @@ final class Follower {
       if let accepted = context.acceptedSite { try context.checkContinues(accepted, in: site?.identity) }
     } else {
       if let accepted = context.acceptedSite { try await impatient.checkSourceContinues(accepted, connections) }
-      guard try await settings.hasPolicyChanged(impatient, connections) else { return }
+      guard try await settings.mayPolicyHaveChanged(impatient, connections) else { return }
     }
     context.listing.listsVersions = try await settings.compare(impatient, connections)
     if isRefreshed { nextRefresh = .after(Self.refreshPeriod) }

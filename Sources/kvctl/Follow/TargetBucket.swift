@@ -18,7 +18,7 @@ struct TargetBucket: Sendable {
   }
 
   func settings() async throws(CommandError) -> BucketSettings {
-    var settings = BucketSettings(of: name)
+    var settings = BucketSettings(of: name, isInForce: true)
     for kind in BucketSettings.Kind.allCases {
       do throws(CommandError) {
         let text = try await sendRequest("GET", [kind.rawValue: []])
@@ -85,8 +85,21 @@ struct TargetBucket: Sendable {
     switch change {
     case .put(let kind, let document): _ = try await sendRequest("PUT", [kind.rawValue: []], document)
     case .delete(let kind): _ = try await sendRequest("DELETE", [kind.rawValue: []])
-    case .close(let prefix): try await removeRules([.publicAccess], of: prefix)
+    case .close(let prefix): try await close(prefix)
     }
+  }
+
+  /// Removes a prefix's public rules except that of a canned ACL. An earlier release can only remove them all.
+  private func close(_ prefix: [UInt8]) async throws(CommandError) {
+    do throws(CommandError) { try await removeRules([.publicAccess], of: prefix, keepsACL: true) } catch {
+      guard await someHostLacks(.removalKeepingACL) else { throw error }
+      try await removeRules([.publicAccess], of: prefix)
+    }
+  }
+
+  private func someHostLacks(_ feature: ProtocolLevel.Feature) async -> Bool {
+    let hosts = await ClusterStatusClient(nodes: context.nodes).report().entries.compactMap(\.status)
+    return hosts.contains { !$0.level.has(feature) }
   }
 
   /// Sets the rule that lets only the follower or the import write below the prefix, and a second site's keep rule.
@@ -104,8 +117,7 @@ struct TargetBucket: Sendable {
     do throws(CommandError) {
       try await SettingsClient(context.nodes).change(.setRules(prefix: context.prefix, effects))
     } catch {
-      let hosts = await ClusterStatusClient(nodes: context.nodes).report().entries.compactMap(\.status)
-      guard hosts.contains(where: { !$0.level.has(.temporaryKeep) }) else { return try await setRules(effects) }
+      guard await someHostLacks(.temporaryKeep) else { return try await setRules(effects) }
       try await setRules([.keep(seconds: seconds)] + others)
       Process.writeError(
         "kvctl: warning: some hosts run an earlier release, so the keep rule stays until you run kvctl rule remove "
@@ -120,8 +132,9 @@ struct TargetBucket: Sendable {
   }
 
   /// Removes rules, if they exist.
-  func removeRules(_ kinds: Set<PrefixRule.Kind>, of prefix: [UInt8]) async throws(CommandError) {
-    do throws(CommandError) { try await change(.removeRules(prefix: prefix, kinds)) } catch {
+  func removeRules(_ kinds: Set<PrefixRule.Kind>, of prefix: [UInt8], keepsACL: Bool = false) async throws(CommandError)
+  {
+    do throws(CommandError) { try await change(.removeRules(prefix: prefix, kinds, keepsACL: keepsACL)) } catch {
       guard error.status == .noSuchKey else { throw error }
     }
   }

@@ -338,6 +338,71 @@ with_clock() { CLOCK_FILE=$PWD/clock LD_PRELOAD=$PWD/clock.so "$@"; }
   done
 }
 
+# bats test_tags=slow
+@test "nothing is copied below a copied public rule while the source's policy cannot be read" {
+  local bucket
+  run_other_kvnode
+  touch faults
+  /usr/bin/python3 "$HELPERS/fakes/unreliable_store.py" 9002 "${SOURCE##*:}" 3>&- &
+  followers+=($!)
+  eventually 30 nc -z 127.0.0.5 9002
+  for bucket in exposed private; do other bucket new "$bucket"; done
+  other rule set exposed/ --public
+  for bucket in exposed private; do FROM=http://127.0.0.5:9002 follow "$bucket/"; done
+  kvctl rule set private/own/ --public
+  await_pass exposed
+
+  echo policy=exposed >faults
+  eventually 45 reports exposed '.failure // "" | contains("policy cannot be read")'
+  other rule remove exposed/ --public
+  write other exposed/secret value
+  eventually 120 says 'policy cannot be read' kvctl status
+  # A follower that has lost its record of the copied settings waits too.
+  kill -KILL "${followers[1]}"
+  rm followers/exposed/copied
+  : >followed
+  start_follower exposed
+  eventually 45 grep -aq 'policy cannot be read' followed
+  run -2 kvctl stat exposed/secret
+  # The message's remedy lets it continue.
+  kvctl rule remove exposed/ --public
+  eventually 45 has_value kvctl exposed/secret value
+  assert_equal 401 "$(anonymous_status exposed/secret)"
+
+  echo policy=private >faults
+  kill -KILL "${followers[2]}"
+  write other private/a value
+  start_follower private
+  eventually 45 has_value kvctl private/a value
+}
+
+@test "a follower that can read the source's policy again closes the prefix before it copies, and leaves a canned ACL" {
+  local bucket
+  run_other_kvnode
+  touch faults
+  /usr/bin/python3 "$HELPERS/fakes/unreliable_store.py" 9002 "${SOURCE##*:}" 3>&- &
+  followers+=($!)
+  eventually 30 nc -z 127.0.0.5 9002
+  for bucket in shut canned; do
+    other bucket new "$bucket"
+    other rule set "$bucket/" --public
+    FROM=http://127.0.0.5:9002 follow "$bucket/"
+  done
+  kvctl rule set canned/own/ --public
+  s3_curl "$ENDPOINT/canned?acl=" -X PUT -H 'x-amz-acl: public-read'
+  other rule remove canned/ --public
+  eventually 45 grep -q 'canned/: removed, as at the source' followed
+  assert_equal $'canned/ public public: read, list\ncanned/own/ public public: read' "$(rules_of kvctl canned)"
+
+  echo policy=shut >faults
+  eventually 45 reports shut '.failure != null'
+  other rule remove shut/ --public
+  write other shut/secret value
+  : >faults
+  eventually 45 has_value kvctl shut/secret value
+  assert_equal 401 "$(anonymous_status shut/secret)"
+}
+
 @test "rules of kvctl are copied exactly, and a start that fails leaves the bucket as it was" {
   run_other_kvnode
   other bucket new exact

@@ -8,6 +8,7 @@ usage: unreliable_store.py PORT STORE-PORT; both are on 127.0.0.5.
     deny=KEY    its GET gets 403
     flip=KEY    its last byte is changed
     replace=KEY before its GET, the key gets another value, by a PUT without an access key
+    policy=NAME the GET of that bucket's policy gets 500
     stop        listings say that more follows, and not where
     log         each request's target is written to standard error
 """
@@ -36,6 +37,8 @@ class Proxy(BaseHTTPRequestHandler):
             print(self.path, file=sys.stderr, flush=True)
         if "throttle" in faults and number % 3 == 0:
             return self.refuse(503 if number % 2 else 429, "SlowDown")
+        if self.path.rstrip("=") == f"/{faults.get('policy')}?policy":
+            return self.refuse(500, "InternalError")
         if is_object and faults.get("deny") == key:
             return self.refuse(403, "AccessDenied")
         if is_object and faults.get("replace") == key:
