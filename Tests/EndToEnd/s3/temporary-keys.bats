@@ -61,6 +61,14 @@ check() { /usr/bin/python3 "$HELPERS/clients/s3_sessions.py" "$1"; }
   assert_matches 'its parent is revoked' "$(cat body)"
 }
 
+@test "tags in CreateBucket need their own action" {
+  local session tags='<CreateBucketConfiguration><Tags><Tag><Key>a</Key><Value>b</Value></Tag></Tags></CreateBucketConfiguration>'
+  session=$(assume_role main "$SECRET" 'Policy={"Statement":{"Effect":"Allow","Action":"s3:CreateBucket","Resource":"*"}}')
+  assert_equal 403 "$(as_session "$session" 3 tagged -X PUT --data "$tags")"
+  assert_matches 'does not allow s3:TagResource on arn:aws:s3:::tagged' "$(cat body)"
+  assert_equal 200 "$(as_session "$session" 3 tagged -X PUT)"
+}
+
 @test "a temporary key ends with its parent's last day" {
   kvctl_of_root access-key new brief --allow read --until "$(date --utc --date '+10 min' +%F)" --secret-file - <<<"$SECRET-brief"
   assume_role brief "$SECRET-brief" DurationSeconds=43200 >session

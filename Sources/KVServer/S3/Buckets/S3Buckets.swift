@@ -75,6 +75,7 @@ struct S3Buckets: Sendable {
     _ exchange: S3Exchange, _ document: [UInt8], at client: borrowing Client
   ) async throws(ExchangeError) -> Response {
     let tags = try mappingFailures { () throws(S3Error) in try Self.checkedTags(in: document, exchange) }
+    if !tags.isEmpty { try exchange.checkSessionPolicy(allows: [exchange.policyRequest("TagResource")]) }
     let acl = try Self.acl(named: exchange.head.fields["x-amz-acl"] ?? "", exchange)
     let isSo = acl == .private || exchange.has(acl)
     if !isSo { try await checkMayManage(exchange, at: client) }
