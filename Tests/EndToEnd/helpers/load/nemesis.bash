@@ -149,7 +149,7 @@ pack() {
   for host in "$@"; do
     for prefix in hot still1; do
       report=$("${kvnode%/*}/kvctl" compress --older-than 0 --prefix "$prefix" --config "$directory/node$host.conf") || (($? == 1))
-      if [[ $report =~ packed\ ([0-9]+) ]]; then counts[packed]=$((${counts[packed]-0} + BASH_REMATCH[1])); fi
+      if [[ $report =~ compressed\ ([0-9]+) ]]; then counts[packed]=$((${counts[packed]-0} + BASH_REMATCH[1])); fi
     done
   done
 }
