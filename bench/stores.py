@@ -15,6 +15,7 @@ from pathlib import Path
 from hosts import are_settled, await_that
 from support import (
     ACCESS_KEY,
+    BENCH,
     EXTRA_ADDRESS,
     KIB,
     MIB,
@@ -42,6 +43,7 @@ class Store(abc.ABC):
         self.copies = min(hosts, 3)
         self.topology = topology
         self.mounts = contextlib.ExitStack()
+        self.mount_points: list[Path] = []
         self.files = workspace.files
         self.data = workspace.data / self.name
         self.log = workspace.files / f"{self.name}.log"
@@ -59,6 +61,9 @@ class Store(abc.ABC):
     @abc.abstractmethod
     def settings(self) -> str:
         """Describes how the store is set up on these hosts."""
+
+    def supports(self, job: Job) -> bool:
+        return True
 
     def await_rest(self, endpoints: list[str]) -> None:
         """Waits for work that goes on after the store has begun to accept writes."""
@@ -78,6 +83,7 @@ class Store(abc.ABC):
             while self.processes:
                 self.processes.pop().wait()
             self.mounts.close()
+            self.mount_points.clear()
             shutil.rmtree(self.data, ignore_errors=True)
             # The next store must not wait for this one's writes.
             run("sync", "--file-system", self.data.parent)
@@ -109,7 +115,17 @@ class Store(abc.ABC):
         return path
 
     def mount_disks(self, host: int) -> list[Path]:
-        return self.mounts.enter_context(mounted_disks(self.data / f"mounts{host}", self.topology.disks, self.topology.file_system))
+        points = self.mounts.enter_context(mounted_disks(self.data / f"mounts{host}", self.topology.disks, self.topology.file_system))
+        self.mount_points += points
+        return points
+
+    def written_bytes(self) -> int:
+        """Syncs the disks that are images, and returns how much they have written."""
+        if not self.topology.file_system or not self.mount_points:
+            return 0
+        run("sync", "--file-system", *self.mount_points)
+        devices = (point.stat().st_dev for point in self.mount_points)
+        return sum(512 * int(Path(f"/sys/dev/block/{os.major(each)}:{os.minor(each)}/stat").read_text().split()[6]) for each in devices)
 
     def processor_seconds(self) -> float:
         return sum(time.clock_gettime(processor_clock(process.pid)) for process in self.processes)
@@ -181,6 +197,32 @@ class Kvnode(Store):
     def await_rest(self, endpoints: list[str]) -> None:
         if self.uses_rendezvous:
             await_that("the cluster has a layout", lambda: are_settled(endpoints))
+
+
+class Chain(Store):
+    name = "bare chain"
+
+    def __init__(self, hosts: int, workspace: Workspace, topology: Topology) -> None:
+        program = workspace.compile("chain", BENCH / "chain.c", "-march=native", "-pthread", "-lssl", "-lcrypto")
+        super().__init__(str(program), hosts, workspace, topology)
+
+    def settings(self) -> str:
+        return "`bench/chain.c`, on one disk of each host."
+
+    def version(self) -> str:
+        return ""
+
+    def supports(self, job: Job) -> bool:
+        return job.operation in ("put", "put-multipart", "put-parallel")
+
+    def start(self) -> list[str]:
+        addresses = [self.topology.address(host) for host in self.hosts]
+        for host, address in zip(self.hosts, addresses):
+            certificates = certificate_directory(self.files, host)
+            self.launch(
+                host, (self.mount_disks(host) or [self.disk(host)])[0], str(self.copies), self.topology.tls,
+                certificates / "public.crt", certificates / "private.key", address, addresses[host % len(addresses)])
+        return [f"{address}:7776" for address in addresses]
 
 
 class Minio(Store):

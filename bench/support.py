@@ -20,7 +20,7 @@ EXTRA_ADDRESS = "192.0.2.1"
 CLONE_NEWNS, CLONE_NEWNET = 0x20000, 0x40000000
 DISK_SIZE = "8G"
 # Lazy initialization would write during the measurement.
-MKFS_OPTIONS = {"ext4": ["-F", "-m", "0", "-E", "lazy_itable_init=0"], "xfs": []}
+MKFS_OPTIONS = {"ext4": ["-F", "-m", "0", "-E", "lazy_itable_init=0", "-I", "512"], "xfs": []}
 
 Table = list[list[str]]
 
@@ -117,18 +117,18 @@ def isolated_workspace(disk: Path | None) -> Iterator[Workspace]:
 
 
 @contextlib.contextmanager
-def mounted_disks(directory: Path, count: int, file_system: str = "ext4") -> Iterator[list[Path]]:
-    """Yields fresh file systems in a directory: each a tmpfs if the directory is in memory, or else in a sparse file."""
+def mounted_disks(directory: Path, count: int, file_system: str | None = None) -> Iterator[list[Path]]:
+    """Yields fresh file systems in a directory: each in a sparse file, or a tmpfs if the directory is in memory and no type is given."""
     points = [directory / f"disk{number}" for number in range(count)]
     with contextlib.ExitStack() as cleanup:
         for point in points:
             point.mkdir(parents=True, exist_ok=True)
-            if run("stat", "--file-system", "--format=%T", point).strip() == "tmpfs":
+            if not file_system and run("stat", "--file-system", "--format=%T", point).strip() == "tmpfs":
                 run("mount", "-t", "tmpfs", "-o", f"size={DISK_SIZE}", "tmpfs", point)
             else:
                 with tempfile.NamedTemporaryFile(dir=directory) as image:
                     run("truncate", "--size", DISK_SIZE, image.name)
-                    run(f"mkfs.{file_system}", "-q", *MKFS_OPTIONS[file_system], image.name)
+                    run(f"mkfs.{file_system or 'ext4'}", "-q", *MKFS_OPTIONS[file_system or "ext4"], image.name)
                     run("mount", "-o", "loop", image.name, point)
             cleanup.callback(run, "umount", "--lazy", point)
         yield points

@@ -17,7 +17,7 @@ class Topology:
     disks: int = 0
     tls: str = "none"
     link_mbit: int = 0
-    file_system: str = "ext4"
+    file_system: str | None = None
 
     def describe(self) -> str:
         disks = f"disks a host: {self.disks}" if self.disks else "one directory a host"

@@ -21,18 +21,39 @@
 #define BUCKET "/bench"
 
 enum { PART_BYTES = 8 << 20, PAGE_KEYS = 1000, ENTRY_BYTES_MIN = 100, FAILURES_MAX = 100, CLIENTS_MAX = 1024, ID_BYTES = 1536 };
+// The AWS CLI keeps ten parts in flight.
+enum { LANES_MAX = 10, PARTS_MAX = 1024 };
 
 struct operation {
   const char *name;
   bool (*run)(struct connection *connection, const char *path);
   // The run lasts until the time is over, until every key has had its turn, or both.
   bool is_timed, covers_keys;
+  // Whether each client has LANES_MAX connections instead of one.
+  bool is_parallel;
+};
+
+struct multipart {
+  const char *path;
+  char id[ID_BYTES], etags[PARTS_MAX][ETAG_BYTES];
+  size_t count;
+  atomic_size_t started;
+  // A connection on which a part has failed, or NULL.
+  struct connection *_Atomic failed;
+};
+
+// A thread that uploads parts.
+struct lane {
+  struct multipart *parts;
+  struct connection *connection;
+  pthread_t thread;
 };
 
 static struct {
   const struct operation *operation;
   const char *prefix;
   size_t bytes, keys;
+  int lanes;
   double start, deadline;
   FILE *times;
 } job;
@@ -102,33 +123,52 @@ static bool begin_multipart(struct connection *connection, const char *path, cha
   return length > 0 && *next == '<';
 }
 
-// Uploads the parts one after another, and writes the document that completes the upload.
-static bool upload_parts(struct connection *connection, const char *path, const char *id, FILE *document) {
-  fputs("<CompleteMultipartUpload xmlns=\"http://s3.amazonaws.com/doc/2006-03-01/\">", document);
-  for (size_t offset = 0, number = 1; offset < job.bytes; offset += PART_BYTES, number++) {
+// Uploads the next part until none is left.
+static void *run_lane(void *argument) {
+  const struct lane *lane = argument;
+  struct multipart *parts = lane->parts;
+  for (size_t index = parts->started++; index < parts->count && !parts->failed; index = parts->started++) {
     char query[ID_BYTES + 64];
-    size_t left = job.bytes - offset;
-    snprintf(query, sizeof query, "partNumber=%zu&uploadId=%s", number, id);
-    if (!upload(connection, path, query, left < PART_BYTES ? left : PART_BYTES, SIGN_HEAD)) return false;
-    fprintf(document, "<Part><PartNumber>%zu</PartNumber><ETag>%s</ETag></Part>", number, connection->response.etag);
+    size_t left = job.bytes - index * PART_BYTES;
+    snprintf(query, sizeof query, "partNumber=%zu&uploadId=%s", index + 1, parts->id);
+    if (!upload(lane->connection, parts->path, query, left < PART_BYTES ? left : PART_BYTES, SIGN_HEAD)) parts->failed = lane->connection;
+    strcpy(parts->etags[index], lane->connection->response.etag);
   }
-  fputs("</CompleteMultipartUpload>", document);
-  return true;
+  return NULL;
 }
 
-static bool put_multipart(struct connection *connection, const char *path) {
-  char id[ID_BYTES], query[ID_BYTES + 64], *text;
+static bool complete_multipart(struct connection *connection, const struct multipart *parts) {
+  char query[ID_BYTES + 64], *text;
   size_t length;
-  if (!begin_multipart(connection, path, id)) return false;
   FILE *document = open_memstream(&text, &length);
   if (!document) err(EX_OSERR, "open_memstream");
-  bool is_uploaded = upload_parts(connection, path, id, document);
+  fputs("<CompleteMultipartUpload xmlns=\"http://s3.amazonaws.com/doc/2006-03-01/\">", document);
+  for (size_t index = 0; index < parts->count; index++) {
+    fprintf(document, "<Part><PartNumber>%zu</PartNumber><ETag>%s</ETag></Part>", index + 1, parts->etags[index]);
+  }
+  fputs("</CompleteMultipartUpload>", document);
   fclose(document);
-  snprintf(query, sizeof query, "uploadId=%s", id);
-  struct request completion = {.method = "POST", .path = path, .query = query, .body = text, .length = length};
-  bool is_complete = is_uploaded && perform(connection, completion) == 200 && !strstr(connection->response.text, "<Error>");
+  snprintf(query, sizeof query, "uploadId=%s", parts->id);
+  struct request completion = {.method = "POST", .path = parts->path, .query = query, .body = text, .length = length};
+  bool is_complete = perform(connection, completion) == 200 && !strstr(connection->response.text, "<Error>");
   free(text);
   return is_complete;
+}
+
+// Keeps a part in flight on each of the client's connections. The first connection gets the response that explains a failure.
+static bool put_multipart(struct connection *connections, const char *path) {
+  struct multipart parts = {.path = path, .count = (job.bytes + PART_BYTES - 1) / PART_BYTES};
+  struct lane lanes[LANES_MAX];
+  if (parts.count > PARTS_MAX) errx(EX_USAGE, "more than %d parts", PARTS_MAX);
+  if (!begin_multipart(connections, path, parts.id)) return false;
+  for (int index = 0; index < job.lanes; index++) {
+    lanes[index] = (struct lane){.parts = &parts, .connection = &connections[index]};
+    if (pthread_create(&lanes[index].thread, NULL, run_lane, &lanes[index])) errx(EX_OSERR, "cannot start a thread");
+  }
+  for (int index = 0; index < job.lanes; index++) pthread_join(lanes[index].thread, NULL);
+  const struct connection *failed = parts.failed;
+  if (failed) connections->response = failed->response;
+  return !failed && complete_multipart(connections, &parts);
 }
 
 static const struct operation OPERATIONS[] = {
@@ -137,6 +177,7 @@ static const struct operation OPERATIONS[] = {
     {"put-timed", put, .is_timed = true},
     {"put-signed", put_signed, .is_timed = true, .covers_keys = true},
     {"put-multipart", put_multipart, .is_timed = true, .covers_keys = true},
+    {"put-parallel", put_multipart, .is_timed = true, .covers_keys = true, .is_parallel = true},
     {"get", get, .is_timed = true},
     {"get-once", get, .covers_keys = true},
     {"get-plain", get_plain, .is_timed = true},
@@ -158,10 +199,12 @@ static bool is_due(size_t number) {
 }
 
 static void *run_client(void *host) {
-  struct connection *connection = calloc(1, sizeof *connection);
+  struct connection *connection = calloc(job.lanes, sizeof *connection);
   if (!connection) err(EX_OSERR, "calloc");
-  connection->host = host;
-  connection->socket = -1;
+  for (int index = 0; index < job.lanes; index++) {
+    connection[index].host = host;
+    connection[index].socket = -1;
+  }
   for (size_t number = started++; is_due(number); number = started++) {
     char path[256];
     snprintf(path, sizeof path, BUCKET "/%s%08zu", job.prefix, number % job.keys);
@@ -181,6 +224,7 @@ int main(int count, char **arguments) {
   if (count < 8) errx(EX_USAGE, USAGE);
   if (!getenv("AWS_ACCESS_KEY_ID") || !getenv("AWS_SECRET_ACCESS_KEY")) errx(EX_USAGE, "no access key in the environment");
   job.operation = find_operation(arguments[1]);
+  job.lanes = job.operation->is_parallel ? LANES_MAX : 1;
   job.prefix = arguments[2];
   job.bytes = strtoul(arguments[3], NULL, 10);
   job.keys = strtoul(arguments[4], NULL, 10);

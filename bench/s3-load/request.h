@@ -5,7 +5,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-enum { PIECE_BYTES = 1 << 20, HEAD_BYTES = 8192, DIGEST_BYTES = 32, HEX_BYTES = 2 * DIGEST_BYTES + 1 };
+enum { PIECE_BYTES = 1 << 20, HEAD_BYTES = 8192, ETAG_BYTES = 128, DIGEST_BYTES = 32, HEX_BYTES = 2 * DIGEST_BYTES + 1 };
 
 enum signing { SIGN_HEAD, SIGN_PAYLOAD, SIGN_NOTHING };
 
@@ -24,7 +24,7 @@ struct response {
   // 0 if the connection failed.
   int status;
   size_t length;
-  char etag[128];
+  char etag[ETAG_BYTES];
   // The start of the body.
   char text[4096];
 };
