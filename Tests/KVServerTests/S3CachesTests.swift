@@ -12,13 +12,15 @@ import Testing
     #expect(!leases.covers("photos", at: start.advanced(by: BucketLeases.deletionDelay * 0.95)))
   }
 
-  @Test func aSigningKeyIsKeptOnlyForItsSecretAndScope() {
-    let keys = SigningKeys()
-    #expect(keys.key(secret: "old", scope: "monday") { [1] } == [1])
-    #expect(keys.key(secret: "old", scope: "monday") { [2] } == [1])
-    #expect(keys.key(secret: "new", scope: "monday") { [3] } == [3])
-    #expect(keys.key(secret: "old", scope: "tuesday") { [4] } == [4])
-    for number in 0..<SigningKeys.countMax { _ = keys.key(secret: "old", scope: "\(number)") { [] } }
-    #expect(keys.key(secret: "old", scope: "monday") { [5] } == [5])
+  @Test func aDerivedValueIsKeptOnlyForItsSecretAndText() {
+    let keys = DerivationCache<[UInt8]>(countMax: 8, textBytesMax: 7)
+    #expect(keys.value(secret: "old", text: "monday") { [1] } == [1])
+    #expect(keys.value(secret: "old", text: "monday") { [2] } == [1])
+    #expect(keys.value(secret: "new", text: "monday") { [3] } == [3])
+    #expect(keys.value(secret: "old", text: "tuesday") { [4] } == [4])
+    #expect(keys.value(secret: "old", text: "too long") { [6] } == [6])
+    #expect(keys.value(secret: "old", text: "too long") { [7] } == [7])
+    for number in 0..<8 { _ = keys.value(secret: "old", text: "\(number)") { [] } }
+    #expect(keys.value(secret: "old", text: "monday") { [5] } == [5])
   }
 }

@@ -1,27 +1,31 @@
 import Synchronization
 
-/// A cache of signing keys. Each takes four HMACs to derive from a secret, and is valid for a day.
-final class SigningKeys: Sendable {
+/// A cache of values that are expensive to derive from an access key's secret and a text that the client sends.
+///
+/// The cache is bounded in count and size, because unauthenticated clients choose the text. An entry cannot outlive its
+/// access key, since it is found only with that key's secret.
+final class DerivationCache<Value: Sendable>: Sendable {
   private struct Source: Hashable {
     let secret: String
-    let scope: String
+    let text: String
   }
 
-  /// The maximum number of entries. The cache must be bounded, because unauthenticated clients choose the scope.
-  static let countMax = 2048
-  private static let scopeBytesMax = 128
+  private let countMax: Int
+  private let textBytesMax: Int
+  private let values = Mutex<[Source: Value]>([:])
 
-  private let keys = Mutex<[Source: [UInt8]]>([:])
+  init(countMax: Int, textBytesMax: Int) { (self.countMax, self.textBytesMax) = (countMax, textBytesMax) }
 
-  func key(secret: String, scope: String, derive: () -> [UInt8]) -> [UInt8] {
-    guard scope.utf8.count <= Self.scopeBytesMax else { return derive() }
-    let source = Source(secret: secret, scope: scope)
-    if let key = keys.withLock({ $0[source] }) { return key }
-    let key = derive()
-    keys.withLock { keys in
-      if keys.count >= Self.countMax { keys = [:] }
-      keys[source] = key
+  /// Returns the cached value, or calls `derive` and caches its result. Errors are not cached.
+  func value<Failure>(secret: String, text: String, derive: () throws(Failure) -> Value) throws(Failure) -> Value {
+    guard text.utf8.count <= textBytesMax else { return try derive() }
+    let source = Source(secret: secret, text: text)
+    if let value = values.withLock({ $0[source] }) { return value }
+    let value = try derive()
+    values.withLock { values in
+      if values.count >= countMax { values = [:] }
+      values[source] = value
     }
-    return key
+    return value
   }
 }

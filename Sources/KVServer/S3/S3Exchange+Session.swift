@@ -21,9 +21,11 @@ extension S3Exchange {
   /// Returns an action, such as `PutObjectTagging`, on the bucket or object of this request.
   func policyRequest(_ action: String) -> PolicyRequest { PolicyRequest(action, bucket: bucket, key: request.key) }
 
-  /// Whether the session policy keeps the object's locks out of the response's headers.
+  /// Whether the session policy keeps the object's locks out of the response's headers. Only the responses to
+  /// GET and HEAD have such headers.
   var hidesLocksFromSession: Bool {
-    guard let policy = caller.session?.policy, request.key != nil else { return false }
+    guard let policy = caller.session?.policy, request.key != nil, head.method == "GET" || head.method == "HEAD"
+    else { return false }
     return !S3LockPart.allCases.allSatisfy { policy.allows(policyRequest("Get\($0.policyName)")) }
   }
 }

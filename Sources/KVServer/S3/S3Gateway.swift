@@ -13,7 +13,9 @@ import KVWire
 final class S3Gateway: Sendable {
   static let hashes = S3Hashes(
     sha256: SHA256.digest, hmac: { HMACSHA256.code($0, key: $1) }, hmacSHA1: { HMACSHA1.code($0, key: $1) },
-    signingKey: SigningKeys().key)
+    signingKey: { signingKeys.value(secret: $0, text: $1, derive: $2) })
+  /// A signing key takes four HMACs to derive from a secret and a scope, and is valid for a day.
+  private static let signingKeys = DerivationCache<[UInt8]>(countMax: 2048, textBytesMax: 128)
 
   let values: LargeValues
   let sender: AnswerSender

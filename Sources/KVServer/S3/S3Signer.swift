@@ -6,6 +6,9 @@ import KVS3
 
 /// The permanent or temporary access key that a signature names.
 struct S3Signer {
+  /// The results of verifying session tokens. Parsing a session's policy costs more than the rest of a small request.
+  private static let sessions = DerivationCache<Session?>(countMax: 256, textBytesMax: SessionToken.bytesMax)
+
   /// The secret with which the signature must have been made.
   let secret: String
   /// The permanent key, which is the parent if there is a session.
@@ -26,7 +29,7 @@ struct S3Signer {
       throw Self.unknown(accessKey, accessKey.hasPrefix(Session.accessKeyIDPrefix) ? hint : nil, cluster)
     }
     guard let parent = cluster.access.tokens.token(named: presented.parent), let parentSecret = parent.signingSecret,
-      let session = try presented.session(parentSecret: parentSecret, S3Gateway.hashes),
+      let session = try Self.verify(presented, text: text, parentSecret: parentSecret),
       session.accessKeyID == accessKey,
       cluster.creationRevision(of: parent).map({ $0 == session.parentRevision }) != false
     else {
@@ -39,6 +42,13 @@ struct S3Signer {
     }
     (token, self.session) = (parent, session)
     secret = presented.secret(parentSecret: parentSecret, S3Gateway.hashes)
+  }
+
+  /// Returns the token's session, or nil if the token was not issued with `parentSecret`.
+  private static func verify(_ token: SessionToken, text: String, parentSecret: String) throws(S3Error) -> Session? {
+    try sessions.value(secret: parentSecret, text: text) { () throws(S3Error) in
+      try token.session(parentSecret: parentSecret, S3Gateway.hashes)
+    }
   }
 
   private static func unknown(_ accessKey: String, _ message: String?, _ cluster: Cluster) -> S3Error {
