@@ -109,9 +109,8 @@ final class AccessControl: Sendable {
   ) async throws(ExchangeError) {
     if let failure = refusalOfAddress(subject(), isPeer: false, client, cluster) { throw .refused(failure) }
     if let failure = refusalOfUnknownHostName(needs, caller, client, cluster) { throw .refused(failure) }
-    let mustBeEncrypted = cluster.configuration.tls.required != .no
-    guard cluster.access.checksPermissions || mustBeEncrypted else { return }
-    if mustBeEncrypted, !client.body.stream.isEncrypted { throw .refused(.notEncrypted(subject())) }
+    try checkEncryption(subject(), of: client, cluster)
+    guard cluster.access.checksPermissions || cluster.configuration.tls.required != .no else { return }
     if case .unknown(let reason) = caller {
       await throttle(client.ipAddress)
       if reason == Self.unknownToken, let failure = cluster.failureIfNotJoined(subject()) { throw .refused(failure) }
@@ -134,11 +133,17 @@ final class AccessControl: Sendable {
     throw .refused(Failure(.unavailable, "\(subject()): \(reason)", outcome: WriteOutcome.none))
   }
 
-  /// Throws if the client's address or the lack of encryption rules out any request, whoever the caller is.
+  /// Throws if the connection is unacceptable for every caller, because of its address or its lack of encryption.
   func checkConnection(_ subject: String, of client: borrowing Client, _ cluster: Cluster) throws(ExchangeError) {
     if let failure = refusalOfAddress(subject, isPeer: false, client, cluster) { throw .refused(failure) }
+    try checkEncryption(subject, of: client, cluster)
+  }
+
+  private func checkEncryption(_ subject: @autoclosure () -> String, of client: borrowing Client, _ cluster: Cluster)
+    throws(ExchangeError)
+  {
     if cluster.configuration.tls.required != .no, !client.body.stream.isEncrypted {
-      throw .refused(.notEncrypted(subject))
+      throw .refused(.notEncrypted(subject()))
     }
   }
 
