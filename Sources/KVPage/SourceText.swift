@@ -1,11 +1,11 @@
 import KVHTTP
 
-/// Removes from scripts and style sheets what only their readers need.
+/// Minifies the page's scripts and style sheets.
 package enum SourceText {
   /// Returns the text without indentation, blank lines, and comments that begin a line.
   ///
-  /// It does not parse the language. In the page's files, a string therefore must not span lines, and no code may
-  /// follow such a comment on its last line.
+  /// The source is not parsed. In the page's files, a string therefore must not span lines, and no code may follow
+  /// such a comment on its last line.
   package static func compacted(_ source: [UInt8]) -> [UInt8] {
     var (text, isInComment) = ([UInt8](), false)
     for indented in source.split(separator: HTTPByte.lineFeed) {

@@ -2,9 +2,9 @@ import KVHTTP
 
 /// The syntax of an access key's name, which is also its key ID for S3.
 ///
-/// It extends `NodeName` by the signs that the key IDs of other stores contain, as in `user@example.org`. The
-/// separators of the tokens file (`=` and blanks), of Basic authentication (`:`) and of S3's credentials (`/` and `,`)
-/// are excluded.
+/// A name may contain the characters of a `NodeName`, and those found in the key IDs of other stores, such as
+/// `user@example.org`. It cannot contain the separators of the tokens file (`=` and whitespace), of Basic
+/// authentication (`:`) or of S3's credentials (`/` and `,`).
 package enum AccessKeyName {
   /// The syntax, for messages and help texts.
   package static let syntax = "1 to \(NodeName.bytesMax) letters, digits and signs of . _ - @ + $ ~"

@@ -6,7 +6,7 @@ package enum STSRequest: Sendable {
   case assumeRole(Terms)
   case getCallerIdentity
 
-  /// What the client asks of a temporary access key.
+  /// The name, lifetime and policy that the client requests for a temporary access key.
   package struct Terms: Sendable {
     /// Nil if the client names no session, as MinIO's libraries do.
     package let sessionName: String?

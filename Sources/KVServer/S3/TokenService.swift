@@ -5,7 +5,7 @@ import KVReplica
 import KVS3
 import Logging
 
-/// Serves the calls of the Security Token Service: issues temporary access keys, and tells callers who they are.
+/// Serves the calls of the Security Token Service: issues temporary access keys, and reports a caller's identity.
 struct TokenService {
   let access: AccessControl
   let logger: Logger

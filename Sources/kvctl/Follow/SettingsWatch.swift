@@ -5,7 +5,7 @@ import KVLinux
 
 /// Compares a followed bucket's settings with those of the source, and makes the changes that `SettingsUpkeep` allows.
 struct SettingsWatch {
-  /// What the last comparison found out about the source's policy.
+  /// The source's policy at the time of the last comparison.
   private enum WatchedPolicy {
     /// No copied rule opens the followed prefix here, so the policy need not be read before each pass.
     case irrelevant
