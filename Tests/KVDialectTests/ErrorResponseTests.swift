@@ -21,7 +21,7 @@ import Testing
   @Test func theNamesOfTheCodesDoNotChange() {
     let names = [
       "access-key-required", "access-key-rejected", "permission-denied", "encryption-required", "peer-denied",
-      "wrong-digest", "unsupported-digest",
+      "wrong-digest", "unsupported-digest", "key-too-long",
     ]
     #expect(Failure.Code.allCases.map(\.rawValue) == names)
   }

@@ -147,7 +147,8 @@ extension S3Error {
   package init(_ failure: Failure) {
     var details: [Detail: String] = [:]
     for name in Detail.allCases { details[name] = failure.s3Details[name.rawValue] }
-    self.init(failure.s3Code.flatMap(Code.init) ?? Code(failure.kind), failure.message, details: details)
+    let code = failure.code == .keyTooLong ? .keyTooLong : failure.s3Code.flatMap(Code.init) ?? Code(failure.kind)
+    self.init(code, failure.message, details: details)
   }
 }
 

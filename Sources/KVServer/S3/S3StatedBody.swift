@@ -50,9 +50,8 @@ struct S3StatedBody {
   }
 
   /// Converts the store's refusal of a stated digest to the S3 error. Other errors are returned unchanged.
-  static func translatedError(_ error: ExchangeError, of request: ValueRequest, _ payload: S3Payload) -> ExchangeError {
-    guard case .refused(let failure) = error, failure.kind == .badRequest, failure.s3Code == nil,
-      !request.options.digests.isEmpty
+  static func translatedError(_ error: ExchangeError, _ payload: S3Payload) -> ExchangeError {
+    guard case .refused(let failure) = error, failure.code == .wrongDigest || failure.code == .unsupportedDigest
     else { return error }
     return ExchangeError(Self.error(failure, payload))
   }

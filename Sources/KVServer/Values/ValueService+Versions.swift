@@ -85,6 +85,6 @@ extension Failure {
       case .fieldsTooLarge:
         (.conflict, "its value has too many bytes of headers to be kept; remove that version first, whose id is null")
       }
-    self.init(kind, "\(subject): \(reason)")
+    self.init(kind, "\(subject): \(reason)", code: refusal == .keyTooLong ? .keyTooLong : nil)
   }
 }

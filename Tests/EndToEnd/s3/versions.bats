@@ -62,6 +62,17 @@ has_versions() { (($(history "$1" | wc -l) == $2)); }
 
 @test "a version is removed only if it has the ETag that is stated" { check conditional_removal; }
 
+@test "a key that is too long for versions gets KeyTooLongError, also with a digest" {
+  local key md5
+  key=long/$(printf 'x%.0s' $(seq 990)) md5=$(openssl md5 -binary value | base64)
+  assert_equal 200 "$(s3 long -X PUT)"
+  assert_equal 200 "$(enable_versioning long)"
+  assert_equal 400 "$(s3 "$key" --upload-file value -H "Content-MD5: $md5")"
+  grep '<Code>KeyTooLongError</Code>' body
+  assert_equal 400 "$(s3 "$key" -X DELETE)"
+  grep '<Code>KeyTooLongError</Code>' body
+}
+
 # bats test_tags=slow
 @test "a value in parts is a version like any other" { check split_values; }
 

@@ -146,7 +146,7 @@ extension S3Objects {
       let files = try await values.sources(offsets, of: key, source.checksum, for: request)
       return try await storedHead(by: request, try await values.copy(files, as: request))
     } catch {
-      guard error.kind == .conflict else { throw S3StatedBody.translatedError(error, of: request, .unsigned) }
+      guard error.kind == .conflict else { throw S3StatedBody.translatedError(error, .unsigned) }
       throw ExchangeError(
         S3Error(
           .preconditionFailed, "the source was replaced meanwhile", details: [.condition: Self.sourceCondition])

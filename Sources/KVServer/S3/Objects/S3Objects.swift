@@ -16,7 +16,9 @@ struct S3Objects: Sendable {
   var values: LargeValues { catalog.values }
   var versions: VersionedValues { catalog.versions }
 
-  func putObject(_ exchange: S3Exchange, _ body: inout RequestBody) async throws(ExchangeError) -> Answer {
+  nonisolated(nonsending) func putObject(_ exchange: S3Exchange, _ body: inout RequestBody) async throws(ExchangeError)
+    -> Answer
+  {
     try await catalog.checkBucket(exchange)
     let conditions = try await S3Condition(exchange.head).fields(for: exchange.key, values)
     var properties = S3Properties()
@@ -28,7 +30,7 @@ struct S3Objects: Sendable {
   }
 
   /// Stores the body as for any other client, after decoding it if it is `aws-chunked`.
-  func store(
+  nonisolated(nonsending) func store(
     _ request: ValueRequest, _ checksum: S3ChecksumRequest?, _ exchange: S3Exchange, _ body: inout RequestBody
   ) async throws(ExchangeError) -> Answer {
     if case .chunks = exchange.payload { return try await putChunks(request, checksum, exchange, &body) }
@@ -36,7 +38,7 @@ struct S3Objects: Sendable {
   }
 
   /// Builds the request that stores the body under `key`, calls `store` to execute it, and returns S3's response.
-  func put(
+  nonisolated(nonsending) func put(
     _ key: Key, _ kept: HTTPFields, _ properties: S3Properties, _ conditions: HTTPFields, _ exchange: S3Exchange,
     wanted: S3Checksum.Algorithm? = nil,
     by store: (ValueRequest, S3ChecksumRequest?) async throws(ExchangeError) -> Answer
@@ -64,7 +66,7 @@ struct S3Objects: Sendable {
         .written(HTTPResponseHead(status: 200, fields: object.uploadResponseFields), []),
         receivedBytes: answer.receivedBytes)
     } catch {
-      throw S3StatedBody.translatedError(error, of: request, exchange.payload)
+      throw S3StatedBody.translatedError(error, exchange.payload)
     }
   }
 }

@@ -30,7 +30,7 @@ struct MultipartKind: UploadKind {
     (request.preconditions, request.options.idempotencyKey) = (conditions, key)
     let response: Response
     do throws(ExchangeError) { response = try await values.answer(request, bytes: sources.encoded).response } catch {
-      throw S3StatedBody.translatedError(error, of: request, .unsigned)
+      throw S3StatedBody.translatedError(error, .unsigned)
     }
     guard case .stored(_, let checksum, _, let digests, _) = response else {
       throw .broken(reason: "nothing was stored")
