@@ -23,11 +23,11 @@
 #include <unistd.h>
 #include <xxhash.h>
 
-#define USAGE "usage: chain DIRECTORY COPIES none|hosts|all CERTIFICATE KEY ADDRESS NEXT-ADDRESS"
+#define USAGE "usage: chain DIRECTORY COPIES hosts|all CERTIFICATE KEY ADDRESS NEXT-ADDRESS"
 #define EMPTY_RESPONSE "HTTP/1.1 200 OK\r\nContent-Length: 0\r\nETag: 0\r\n\r\n"
 #define POST_RESPONSE "HTTP/1.1 200 OK\r\nContent-Length: 22\r\n\r\n<UploadId>0</UploadId>"
 
-enum { PIECE_BYTES = 256 << 10, HEAD_BYTES = 8192, CLIENT_PORT = 7776, PEER_PORT = 7775 };
+enum { PIECE_BYTES = 256 << 10, HEAD_BYTES = 8192, IDLE_LINKS_MAX = 256, CLIENT_PORT = 7776, PEER_PORT = 7775 };
 
 struct link {
   // -1 while not connected.
@@ -53,9 +53,17 @@ struct session {
 static struct {
   const char *directory, *address, *next_address;
   int copies;
-  // Each is NULL if those connections use clear text.
-  SSL_CTX *for_clients, *for_peers, *for_next;
+  SSL_CTX *for_peers, *for_next;
+  // NULL if clients use clear text.
+  SSL_CTX *for_clients;
 } host;
+
+// The links to the next host outlive the clients' connections, so that short jobs do not measure handshakes.
+static struct {
+  pthread_mutex_t mutex;
+  struct link links[IDLE_LINKS_MAX];
+  int count;
+} idle = {.mutex = PTHREAD_MUTEX_INITIALIZER};
 
 static struct link open_link(int socket, SSL_CTX *context, int (*shake_hands)(SSL *)) {
   setsockopt(socket, IPPROTO_TCP, TCP_NODELAY, &(int){1}, sizeof(int));
@@ -98,16 +106,33 @@ static struct sockaddr_in socket_address(const char *address, int port) {
   return (struct sockaddr_in){.sin_family = AF_INET, .sin_port = htons(port), .sin_addr = {inet_addr(address)}};
 }
 
-static bool forward_header(struct session *session, struct header header) {
-  if (session->next.socket < 0) {
-    int next = socket(AF_INET, SOCK_STREAM, 0);
-    struct sockaddr_in address = socket_address(host.next_address, PEER_PORT);
-    session->next.socket = next;
-    if (connect(next, (struct sockaddr *)&address, sizeof address) != 0) return false;
-    session->next = open_link(next, host.for_next, SSL_connect);
+// Sets the session's link to the next host: an idle one if there is any, or else a new one.
+static bool acquire_next(struct session *session) {
+  pthread_mutex_lock(&idle.mutex);
+  if (idle.count > 0) session->next = idle.links[--idle.count];
+  pthread_mutex_unlock(&idle.mutex);
+  if (session->next.socket >= 0) return true;
+  struct sockaddr_in address = socket_address(host.next_address, PEER_PORT);
+  session->next.socket = socket(AF_INET, SOCK_STREAM, 0);
+  if (connect(session->next.socket, (struct sockaddr *)&address, sizeof address) != 0) return false;
+  session->next = open_link(session->next.socket, host.for_next, SSL_connect);
+  return true;
+}
+
+static void release_next(struct session *session) {
+  pthread_mutex_lock(&idle.mutex);
+  if (idle.count < IDLE_LINKS_MAX) {
+    idle.links[idle.count++] = session->next;
+  } else {
+    close_link(session->next);
   }
+  pthread_mutex_unlock(&idle.mutex);
+  session->next = (struct link){.socket = -1};
+}
+
+static bool forward_header(struct session *session, struct header header) {
   header.copies--;
-  return send_all(session->next, &header, sizeof header, true);
+  return acquire_next(session) && send_all(session->next, &header, sizeof header, true);
 }
 
 // Fills the buffer with the next piece of a body that has `left` bytes to go. Returns the piece's length, or 0 on failure.
@@ -144,7 +169,10 @@ static bool store(struct session *session, struct header header) {
   if (file < 0) err(EX_CANTCREAT, "%s", staged);
   bool is_stored = copy_body(session, header, file) && fsync(file) == 0 && rename(staged, path) == 0;
   close(file);
-  return is_stored && (header.copies == 1 || receive_all(session->next, &acknowledgement, 1));
+  if (!is_stored || header.copies == 1) return is_stored;
+  if (!receive_all(session->next, &acknowledgement, 1)) return false;
+  release_next(session);
+  return true;
 }
 
 static bool serve_peer(struct session *session) {
@@ -224,10 +252,8 @@ int main(int count, char **arguments) {
   host.directory = arguments[1];
   host.address = arguments[6];
   host.next_address = arguments[7];
-  if (strcmp(arguments[3], "none") != 0) {
-    host.for_peers = server_context(arguments[4], arguments[5]);
-    host.for_next = SSL_CTX_new(TLS_client_method());
-  }
+  host.for_peers = server_context(arguments[4], arguments[5]);
+  host.for_next = SSL_CTX_new(TLS_client_method());
   if (strcmp(arguments[3], "all") == 0) host.for_clients = host.for_peers;
   signal(SIGPIPE, SIG_IGN);
   int client_port = CLIENT_PORT, peer_port = PEER_PORT;

@@ -1,18 +1,18 @@
-#!/usr/bin/python3 -B
-"""Prints docs/performance.md: performance.md.in, filled in from the results of bench/all.
+"""Renders docs/performance.md: performance.md.in, filled in from the results of bench/all.
 
-usage: performance.py RESULTS
+A line {section NAME} in the template starts the text for the results in the directory NAME; {section .} starts general text. Fields:
 
-A line {section NAME} in the template starts the text for the results in RESULTS/NAME; {section .} starts general text. Fields:
-
-  {table NAME}    NAME.tsv
-  {losses NAME}   a sentence about the rows of that table whose last column is below 1
+  {table NAME}    NAME.tsv; {table NAME without A; B} omits the columns A and B
+  {losses}        a sentence about the jobs of rates.tsv in which a rival is faster
+  {versions}      the rivals of versions.tsv
   {option NAME}   the value that the bench got for --NAME
+  {fact NAME}     that line of run.tsv; in general text, of the earliest section
   {command}       the bench with its options
   {rounds}        how many rounds the figures are of
   {runs}          whether all sections are of one run
 """
 import re
+import shlex
 import sys
 import textwrap
 from collections.abc import Callable
@@ -33,41 +33,57 @@ class Section:
     def __init__(self, directory: Path) -> None:
         self.directory = directory
 
+    def subsections(self) -> list["Section"]:
+        sections = (Section(file.parent) for file in sorted(self.directory.glob("*/run.tsv")))
+        return sorted(sections, key=lambda section: section.fact("begun"))
+
     def fact(self, name: str) -> str:
+        if not (self.directory / "run.tsv").exists():
+            return next((section.fact(name) for section in self.subsections()), "unknown")
         return next(value for key, value in read_table(self.directory / "run.tsv") if key == name)
 
-    def options(self) -> dict[str, str]:
-        pairs = (option.strip().partition(" ") for option in self.fact("command").split(" --")[1:])
-        return {name: value for name, _, value in pairs}
+    def options(self) -> dict[str, list[str]]:
+        """Later options override earlier ones."""
+        options: dict[str, list[str]] = {}
+        for word in shlex.split(self.fact("command"))[2:]:
+            if word.startswith("--"):
+                values = options[word] = []
+            else:
+                values.append(word)
+        return options
 
     def option(self, name: str) -> str:
-        value = self.options()[name]
+        [value] = self.options()[f"--{name}"]
         return f"{int(value):,}" if value.isdigit() else value
 
     def command(self) -> str:
-        words = [self.fact("command").split()[0], "KVNODE", *(f"--{name} {value}".strip() for name, value in self.options().items())]
-        usual, own = (dict(read_table(self.directory / name)).get("processor") for name in ("../machine.tsv", "run.tsv"))
-        return f"`{' '.join(words)}`" + (f", on another machine ({own})" if own not in (None, usual) else "")
+        words = [*self.fact("command").split()[:2], *(word for name, values in self.options().items() for word in (name, *values))]
+        processor = self.fact("processor")
+        return f"`{shlex.join(words)}`" + (f", on {processor}" if processor != Section(self.directory.parent).fact("processor") else "")
 
     def rounds(self) -> str:
         return "one round" if self.option("rounds") == "1" else f"medians of {self.option('rounds')} rounds"
 
-    def table(self, name: str) -> str:
-        rows = read_table(self.directory / f"{name}.tsv")
+    def table(self, name: str, *clause: str) -> str:
+        omitted = " ".join(clause).removeprefix("without ").split("; ")
+        rows = list(zip(*(column for column in zip(*read_table(self.directory / f"{name}.tsv")) if column[0] not in omitted)))
         heading, *body = (f"| {' | '.join(row)} |" for row in rows)
         return "\n".join([heading, "|" + "---|" * len(rows[0]), *body])
 
-    def losses(self, name: str) -> str:
-        rows = read_table(self.directory / f"{name}.tsv")[1:]
-        lost = [f"{job} ({ratio})" for job, unit, *_, ratio in rows if unit and ratio and float(ratio) < 1]
-        return f"**kvnode is slower than the best other store at:** {'; '.join(lost)}." if lost else "No other store is faster at any job."
+    def losses(self) -> str:
+        heading, *rows = read_table(self.directory / "rates.tsv")
+        ratio = heading.index("range") - 1
+        lost = [row[0] for row in rows if row[1] and row[ratio] and float(row[ratio]) < 1]
+        return f"**kvnode is slower at:** {'; '.join(lost)}." if lost else "kvnode is the fastest in every job."
+
+    def versions(self) -> str:
+        return " and ".join(" ".join(row) for row in read_table(self.directory / "versions.tsv")[2:])
 
     def runs(self) -> str:
-        sections = [Section(file.parent) for file in sorted(self.directory.glob("*/run.tsv"))]
+        sections = self.subsections()
         if any(section.fact("quick") == "yes" for section in sections):
             return "**This was a quick run: the numbers mean little.**"
-        first = min((section.fact("begun") for section in sections), default="")
-        later = [f"`{section.directory.name}`" for section in sections if section.fact("begun") != first]
+        later = [f"`{section.directory.name}`" for section in sections if section.fact("begun") != self.fact("begun")]
         if not later:
             return "All figures are from one run of `bench/all`."
         build = "the same build" if len({section.fact("build") for section in sections}) == 1 else "another build"
@@ -78,7 +94,7 @@ class Section:
             print(f"no results for {self.directory.name}", file=sys.stderr)
             return "".join(f"{heading}\n\nNot measured.\n\n" for heading in re.findall("^#.*", template, re.MULTILINE))
         fields: dict[str, Callable[..., str]] = {
-            "table": self.table, "losses": self.losses, "option": self.option,
+            "table": self.table, "losses": self.losses, "versions": self.versions, "option": self.option, "fact": self.fact,
             "command": self.command, "rounds": self.rounds, "runs": self.runs}
         return re.sub(r"\{(\w+)([^}]*)\}", lambda field: fields[field[1]](*field[2].split()), template)
 
@@ -89,13 +105,7 @@ def wrap(paragraph: str) -> str:
     return textwrap.fill(paragraph, WIDTH, break_long_words=False, break_on_hyphens=False)
 
 
-def main(results: Path) -> None:
+def render(results: Path) -> str:
     _, *pieces = re.split(r"\{section (\S+)\}\n", (BENCH / "performance.md.in").read_text())
     page = "".join(Section(results / name).fill(template) for name, template in zip(pieces[::2], pieces[1::2]))
-    print("\n\n".join(map(wrap, page.strip().split("\n\n"))))
-
-
-if __name__ == "__main__":
-    if len(sys.argv) != 2:
-        sys.exit(__doc__)
-    main(Path(sys.argv[1]))
+    return "\n\n".join(map(wrap, page.strip().split("\n\n"))) + "\n"

@@ -15,6 +15,7 @@ enum { SYNC_NANOSECONDS = 10000000, BYTE_NANOSECONDS = 100, SENT_BYTES_MAX = 256
 static const volatile char *is_slow;
 static pthread_mutex_t disk = PTHREAD_MUTEX_INITIALIZER;
 static int (*next_fsync)(int);
+static ssize_t (*next_pread)(int, void *, size_t, off_t);
 static ssize_t (*next_pwrite)(int, const void *, size_t, off_t);
 static ssize_t (*next_sendfile)(int, int, off_t *, size_t);
 
@@ -23,6 +24,7 @@ __attribute__((constructor)) static void begin(void) {
   is_slow = mmap(NULL, 1, PROT_READ, MAP_SHARED, path ? open(path, O_RDONLY | O_CLOEXEC) : -1, 0);
   if (is_slow == MAP_FAILED) err(1, "SLOW_DISK_SWITCH must name a file");
   next_fsync = dlsym(RTLD_NEXT, "fsync");
+  next_pread = dlsym(RTLD_NEXT, "pread");
   next_pwrite = dlsym(RTLD_NEXT, "pwrite");
   next_sendfile = dlsym(RTLD_NEXT, "sendfile");
 }
@@ -37,6 +39,12 @@ static void occupy(long nanoseconds) {
 int fsync(int file) {
   occupy(SYNC_NANOSECONDS);
   return next_fsync(file);
+}
+
+ssize_t pread(int file, void *bytes, size_t count, off_t offset) {
+  ssize_t length = next_pread(file, bytes, count, offset);
+  occupy(length * BYTE_NANOSECONDS);
+  return length;
 }
 
 ssize_t pwrite(int file, const void *bytes, size_t count, off_t offset) {

@@ -1,107 +1,150 @@
-"""The stores that bench/rivals compares, and how each is set up. They run only inside support.isolated_workspace."""
+"""The base class of all stores, and the stores that bench/rivals compares with kvnode. They need topology.make_network."""
 import abc
 import contextlib
 import ctypes
-import hashlib
 import json
 import os
 import shutil
 import subprocess
 import sys
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
 
-from hosts import are_settled, await_that
 from support import (
     ACCESS_KEY,
     BENCH,
-    EXTRA_ADDRESS,
     KIB,
     MIB,
     SECRET_KEY,
     Client,
     Job,
+    Outcome,
     Workspace,
-    mounted_disks,
+    refuse,
     run,
 )
-from topology import PLAIN, Topology, authority_file, certificate_directory
+from topology import Disk, Topology, address, make_certificates, namespace
 
-START_SECONDS_MAX = 60
-PREPARATIONS = (Job("make the bucket", "bucket", "", 0, 1, 1), Job("warm up", "put", "warm", MIB, 24, 3))
+COPIES = 3
+WAIT_SECONDS_MAX = 300
+LOG_LINES_MAX = 10
 
 
 class Store(abc.ABC):
-    """A store on one host or several, each of which is a process."""
+    """A store with one process on each host."""
 
     name: str
+    port: int
+    preparations: tuple[Job, ...] = (Job("make the bucket", "bucket", "", 0, 1, 1), Job("warm up", "put", "warm", MIB, 24, 3))
 
-    def __init__(self, program: str, hosts: int, workspace: Workspace, topology: Topology = PLAIN) -> None:
-        self.program = Path(shutil.which(program) or sys.exit(f"{program} is not a program, nor on the PATH")).resolve()
-        self.hosts = range(1, hosts + 1)
-        self.copies = min(hosts, 3)
-        self.topology = topology
-        self.mounts = contextlib.ExitStack()
-        self.mount_points: list[Path] = []
-        self.files = workspace.files
-        self.data = workspace.data / self.name
-        self.log = workspace.files / f"{self.name}.log"
+    def __init__(self, program: str | Path, workspace: Workspace, topology: Topology) -> None:
+        self.program = Path(shutil.which(program) or refuse(f"{program} is not a program, nor on the PATH")).resolve()
+        self.workspace, self.topology = workspace, topology
+        self.hosts = range(1, topology.hosts + 1)
+        self.files, self.data = (directory / type(self).__name__.lower() for directory in (workspace.files / "stores", workspace.data))
         self.environment = {"PATH": os.environ["PATH"], "HOME": str(self.files), "TMPDIR": str(self.files)}
-        self.processes: list[subprocess.Popen[bytes]] = []
+        self.client = Client(workspace, self.authority if topology.tls == "all" else None)
+        self.processes: dict[int, subprocess.Popen[bytes]] = {}
+        self.disks: dict[int, list[Disk]] = {}
 
     @abc.abstractmethod
-    def start(self) -> list[str]:
-        """Launches the hosts and returns their S3 endpoints."""
+    def start(self) -> None:
+        """Launches the hosts."""
 
-    @abc.abstractmethod
     def version(self) -> str:
-        """Returns the version of the program."""
+        return run(self.program, "--version").split()[1]
 
-    @abc.abstractmethod
-    def settings(self) -> str:
-        """Describes how the store is set up on these hosts."""
+    @property
+    def certificates(self) -> Path:
+        return self.files / "certificates"
+
+    @property
+    def authority(self) -> Path:
+        return self.certificates / "authority.pem"
+
+    @property
+    def serving_hosts(self) -> range:
+        """The hosts over which clients are spread by default."""
+        return self.hosts
 
     def supports(self, job: Job) -> bool:
         return True
 
-    def await_rest(self, endpoints: list[str]) -> None:
-        """Waits for work that goes on after the store has begun to accept writes."""
-
     @contextlib.contextmanager
-    def running(self, client: Client) -> Iterator[list[str]]:
-        """Yields the endpoints of a fresh store that has a bucket and accepts writes."""
+    def running(self) -> Iterator[None]:
+        """Starts an empty store, and waits until it accepts writes. If the block fails, prints the end of each host's log."""
+        self.files.mkdir(parents=True)
         try:
-            endpoints = self.start()
-            for job in PREPARATIONS:
-                self.retry(*client.command(job, endpoints))
-            self.await_rest(endpoints)
-            yield endpoints
+            self.start()
+            for job in self.preparations:
+                self.prepare(job)
+            yield
+        except (Exception, SystemExit):
+            for log in sorted(self.files.glob("*.log")):
+                for line in log.read_text(errors="replace").splitlines()[-LOG_LINES_MAX:]:
+                    print(f"{self.name}, {log.stem}: {line}", file=sys.stderr)
+            raise
         finally:
-            for process in self.processes:
-                process.kill()
-            while self.processes:
-                self.processes.pop().wait()
-            self.mounts.close()
-            self.mount_points.clear()
-            shutil.rmtree(self.data, ignore_errors=True)
+            for host in self.processes.keys() | self.disks.keys():
+                self.erase(host)
+            for directory in (self.files, self.data):
+                shutil.rmtree(directory, ignore_errors=True)
             # The next store must not wait for this one's writes.
-            run("sync", "--file-system", self.data.parent)
+            run("sync", "--file-system", self.workspace.data)
 
-    def launch(self, host: int, *arguments: str | Path, **environment: str) -> None:
-        with self.log.open("ab") as log:
-            self.processes.append(subprocess.Popen(
-                [*self.topology.command_prefix(host), "setpriv", "--pdeathsig", "KILL", self.program, *arguments],
-                stdout=log, stderr=log, cwd=self.files, env=self.environment | environment))
+    def prepare(self, job: Job) -> None:
+        """Repeats a job that is not measured until all its requests succeed."""
+        self.await_that(f"this job succeeds: {job.name}", lambda: not self.attempt(job).failed)
+
+    def attempt(self, job: Job, seconds: float = 0, hosts: Iterable[int] = ()) -> Outcome:
+        return self.client.run(job, [f"{address(host)}:{self.port}" for host in hosts or self.serving_hosts], seconds)
+
+    def load(self, job: Job, seconds: float = 0, hosts: Iterable[int] = ()) -> Outcome:
+        """Runs a job, and ends the bench if a request fails."""
+        outcome = self.attempt(job, seconds, hosts)
+        if outcome.failed:
+            sys.exit(f"{self.name}, {outcome.describe()}")
+        return outcome
+
+    def await_that(self, what: str, holds: Callable[[], object]) -> None:
+        deadline = time.monotonic() + WAIT_SECONDS_MAX
+        while not holds():
+            if ended := [host for host, process in self.processes.items() if process.poll() is not None]:
+                sys.exit(f"{self.name} has ended on host {ended[0]}")
+            if time.monotonic() > deadline:
+                sys.exit(f"{self.name}: timed out after {WAIT_SECONDS_MAX} s, waiting until {what}")
+            time.sleep(0.1)
 
     def retry(self, *command: str | Path) -> str:
         """Repeats a command until the starting store lets it succeed, and returns its output."""
-        deadline = time.monotonic() + START_SECONDS_MAX
-        while (done := subprocess.run(command, capture_output=True, text=True, check=False)).returncode:
-            if time.monotonic() > deadline or any(process.poll() is not None for process in self.processes):
-                sys.exit(f"{self.name} did not start: {done.stderr}\n{self.log.read_text(errors='replace')[-2000:]}")
-            time.sleep(0.1)
-        return done.stdout.strip()
+        output = self.files / "command.out"
+
+        def succeeds() -> bool:
+            with output.open("wb") as file, (self.files / "commands.log").open("ab") as log:
+                return subprocess.run(command, stdout=file, stderr=log, check=False).returncode == 0
+
+        self.await_that(f"this succeeds: {' '.join(map(str, command))}", succeeds)
+        return output.read_text().strip()
+
+    def launch(self, host: int, *command: str | Path, stdin: int = subprocess.DEVNULL) -> None:
+        """Call it on the main thread: the process is killed when the thread that started it ends."""
+        with (self.files / f"node{host}.log").open("ab") as log:
+            self.processes[host] = subprocess.Popen(
+                ["nsenter", f"--net={namespace(host)}", "setpriv", "--pdeathsig", "KILL", *command],
+                stdin=stdin, stdout=log, stderr=log, cwd=self.files, env=self.environment)
+
+    def kill(self, host: int) -> None:
+        if process := self.processes.pop(host, None):
+            process.kill()
+            process.wait()
+
+    def erase(self, host: int) -> None:
+        """Kills the host's process, and discards its data directory and its disks."""
+        self.kill(host)
+        for disk in self.disks.pop(host, []):
+            run("umount", "--lazy", disk.path)
+        shutil.rmtree(self.data / str(host), ignore_errors=True)
 
     def write(self, name: str, *lines: str) -> Path:
         path = self.files / name
@@ -109,176 +152,104 @@ class Store(abc.ABC):
         path.write_text("\n".join(lines) + "\n")
         return path
 
-    def disk(self, host: int) -> Path:
-        path = self.data / str(host)
+    def data_directory(self, host: int) -> Path:
+        path = self.data / str(host) / "data"
         path.mkdir(parents=True, exist_ok=True)
         return path
 
-    def mount_disks(self, host: int) -> list[Path]:
-        points = self.mounts.enter_context(mounted_disks(self.data / f"mounts{host}", self.topology.disks, self.topology.file_system))
-        self.mount_points += points
-        return points
+    def mount_disks(self, host: int, count: int) -> list[Path]:
+        for number in range(count):
+            disk = Disk(self.data / str(host) / f"disk{number}", self.topology.file_system)
+            disk.create()
+            self.disks.setdefault(host, []).append(disk)
+        return [disk.path for disk in self.disks.get(host, [])]
 
     def written_bytes(self) -> int:
         """Syncs the disks that are images, and returns how much they have written."""
-        if not self.topology.file_system or not self.mount_points:
-            return 0
-        run("sync", "--file-system", *self.mount_points)
-        devices = (point.stat().st_dev for point in self.mount_points)
-        return sum(512 * int(Path(f"/sys/dev/block/{os.major(each)}:{os.minor(each)}/stat").read_text().split()[6]) for each in devices)
+        return sum(disk.written_bytes() for disks in self.disks.values() for disk in disks if disk.file_system)
 
-    def processor_seconds(self) -> float:
-        return sum(time.clock_gettime(processor_clock(process.pid)) for process in self.processes)
+    def processor_seconds(self, hosts: Iterable[int] = ()) -> float:
+        pids = [self.processes[host].pid for host in hosts or self.processes]
+        return sum(map(processor_seconds, pids))
 
-    def peak_mib(self) -> float:
-        return self.sum_status("status", "VmHWM") / KIB
-
-    def context_switches(self) -> int:
-        return self.sum_status("task/*/status", "voluntary_ctxt_switches", "nonvoluntary_ctxt_switches")
-
-    def sum_status(self, pattern: str, *fields: str) -> int:
-        """Adds up fields of the hosts' status files (proc(5))."""
-        files = (file for process in self.processes for file in Path(f"/proc/{process.pid}").glob(pattern))
-        return sum(int(line.split()[1]) for file in files for line in file.read_text().splitlines() if line.startswith(fields))
+    def peak_mib(self, host: int) -> float:
+        status = Path(f"/proc/{self.processes[host].pid}/status").read_text()
+        return int(status.partition("VmHWM:")[2].split()[0]) / KIB
 
 
-def sentences(first: str, *optional: tuple[object, str]) -> str:
-    """Joins the first sentence and those whose condition is true."""
-    return " ".join([first, *(text for condition, text in optional if condition)])
-
-
-def processor_clock(pid: int) -> int:
+def processor_seconds(pid: int) -> float:
     clock = ctypes.c_int()
     if error := ctypes.CDLL(None).clock_getcpuclockid(pid, ctypes.byref(clock)):
         raise OSError(error, os.strerror(error))
-    return clock.value
-
-
-class Kvnode(Store):
-    name = "kvnode"
-
-    @property
-    def uses_rendezvous(self) -> bool:
-        """As after `kvctl init`. The plain set-up keeps the default placement, so that it compares with earlier results."""
-        return len(self.hosts) > 1 and (self.topology != PLAIN or len(self.hosts) > self.copies)
-
-    def settings(self) -> str:
-        return sentences(
-            "Defaults, which sync each write.", (self.copies > 1, f"{len(self.hosts)} hosts: `Replicas={self.copies}`."),
-            (self.uses_rendezvous, "`Placement=rendezvous`."), (self.topology.disks, f"`Disks=`: {self.topology.disks} a host."),
-            (self.topology.tls != "none", "TLS and access as after `kvctl init`."),
-            (self.topology.tls == "hosts", "Clients use clear text."), (self.topology.tls == "all", "Clients use TLS."))
-
-    def version(self) -> str:
-        return run(self.program, "--version").split()[1]
-
-    def start(self) -> list[str]:
-        # Unlike the rivals, it inherits the environment, so that an allocator or its settings can be tried.
-        self.environment = dict(os.environ) | self.environment
-        tokens = self.write("tokens", f"{ACCESS_KEY}=sha256:{hashlib.sha256(SECRET_KEY.encode()).hexdigest()} s3:{SECRET_KEY} all")
-        endpoints = {host: f"{self.topology.address(host)}:7776" for host in self.hosts}
-        cluster = ["[Cluster]", f"Replicas={self.copies}", *(["Placement=rendezvous"] if self.uses_rendezvous else []),
-                   "[Peers]", *(f"node{host}={endpoint}" for host, endpoint in endpoints.items())]
-        for host, endpoint in endpoints.items():
-            self.launch(host, "--config", self.write(
-                f"node{host}.conf", "[Node]", f"Name=node{host}", f"DataDirectory={self.disk(host)}",
-                f"Listen={endpoint}", f"AdminListen=127.0.0.{host}:7777", *(f"Disks={disk}" for disk in self.mount_disks(host)),
-                "[Access]", f"Tokens={tokens}", *self.security_lines(host), *(cluster if len(self.hosts) > 1 else [])))
-        return list(endpoints.values())
-
-    def security_lines(self, host: int) -> list[str]:
-        if self.topology.tls == "none":
-            return [f"AllowedPeers={self.topology.subnet}"]
-        directory = certificate_directory(self.files, host)
-        return ["Anonymous=none", "ClusterTokens=yes", "AdminTokens=yes",
-                "[TLS]", "Peers=required", f"PeerAuthorities={authority_file(self.files)}",
-                f"Certificate={directory}/public.crt", f"PrivateKey={directory}/private.key"]
-
-    def await_rest(self, endpoints: list[str]) -> None:
-        if self.uses_rendezvous:
-            await_that("the cluster has a layout", lambda: are_settled(endpoints))
+    return time.clock_gettime(clock.value)
 
 
 class Chain(Store):
-    name = "bare chain"
+    """The bare chain of chain.c, on one disk of each host."""
 
-    def __init__(self, hosts: int, workspace: Workspace, topology: Topology) -> None:
-        program = workspace.compile("chain", BENCH / "chain.c", "-march=native", "-pthread", "-lssl", "-lcrypto")
-        super().__init__(str(program), hosts, workspace, topology)
+    name, port = "bare chain", 7776
 
-    def settings(self) -> str:
-        return "`bench/chain.c`, on one disk of each host."
-
-    def version(self) -> str:
-        return ""
+    def __init__(self, workspace: Workspace, topology: Topology) -> None:
+        super().__init__(workspace.compile("chain", BENCH / "chain.c", "-march=native", "-pthread", "-lssl", "-lcrypto"), workspace, topology)
 
     def supports(self, job: Job) -> bool:
         return job.operation in ("put", "put-multipart", "put-parallel")
 
-    def start(self) -> list[str]:
-        addresses = [self.topology.address(host) for host in self.hosts]
-        for host, address in zip(self.hosts, addresses):
-            certificates = certificate_directory(self.files, host)
+    def start(self) -> None:
+        make_certificates(self.hosts, self.certificates)
+        for host in self.hosts:
+            own = self.certificates / str(host)
             self.launch(
-                host, (self.mount_disks(host) or [self.disk(host)])[0], str(self.copies), self.topology.tls,
-                certificates / "public.crt", certificates / "private.key", address, addresses[host % len(addresses)])
-        return [f"{address}:7776" for address in addresses]
+                host, self.program, *self.mount_disks(host, 1), str(COPIES), self.topology.tls, own / "public.crt", own / "private.key",
+                address(host), address(host % len(self.hosts) + 1))
 
 
 class Minio(Store):
-    name = "MinIO"
+    """MinIO with its default erasure code on all disks. It uses TLS either on all connections or on none."""
 
-    def settings(self) -> str:
-        drives = len(self.hosts) * max(self.topology.disks, 1)
-        return sentences(
-            "No console, no update check; `MINIO_CI_CD=1` to allow drives on the root file system.",
-            (drives == len(self.hosts) == 3, "3 hosts: two data shards and one of parity, so it writes half as many bytes as the others."),
-            (drives > min(len(self.hosts), 3), f"Its default erasure code on {drives} drives, in place of copies."),
-            (self.topology.tls == "hosts", "No TLS."), (self.topology.tls == "all", "TLS for hosts and clients."))
+    name, port = "MinIO", 9000
 
     def version(self) -> str:
         return run(self.program, "--version").split()[2]
 
-    def start(self) -> list[str]:
-        endpoints = [f"{self.topology.address(host, EXTRA_ADDRESS)}:{9000 + host}" for host in self.hosts]
+    def start(self) -> None:
+        # MINIO_CI_CD allows drives on the root file system.
+        self.environment.update(
+            MINIO_ROOT_USER=ACCESS_KEY, MINIO_ROOT_PASSWORD=SECRET_KEY, MINIO_BROWSER="off", MINIO_UPDATE="off", MINIO_CI_CD="1")
         scheme = "https" if self.topology.tls == "all" else "http"
-        drives = [f"{scheme}://{endpoint}{disk}" if len(self.hosts) > 1 else str(disk)
-                  for host, endpoint in zip(self.hosts, endpoints) for disk in self.mount_disks(host) or [self.disk(host)]]
-        for host, endpoint in zip(self.hosts, endpoints):
-            certificates = [f"--certs-dir={certificate_directory(self.files, host)}"] if scheme == "https" else []
+        if scheme == "https":
+            make_certificates(self.hosts, self.certificates)
+        drives = [f"{scheme}://{address(host)}:{self.port}{path}" for host in self.hosts for path in self.mount_disks(host, self.topology.disks)]
+        for host in self.hosts:
             self.launch(
-                host, "server", "--quiet", "--address", endpoint, *certificates, *drives,
-                MINIO_ROOT_USER=ACCESS_KEY, MINIO_ROOT_PASSWORD=SECRET_KEY, MINIO_BROWSER="off", MINIO_UPDATE="off", MINIO_CI_CD="1")
-        return endpoints
+                host, self.program, "server", "--quiet", f"--address={address(host)}:{self.port}",
+                f"--certs-dir={self.certificates / str(host)}", *drives)
 
 
 class Garage(Store):
-    name = "Garage"
+    """Garage with a zone and one disk for each host. It always encrypts between hosts."""
 
-    def settings(self) -> str:
-        return sentences(
-            "LMDB, `metadata_fsync` and `data_fsync` on, no request log.",
-            (self.copies > 1, f"{len(self.hosts)} hosts: `replication_factor = {self.copies}`, a zone each."),
-            (self.topology.disks, "One directory a host."), (self.topology.tls == "hosts", "Its own encryption between hosts."))
+    name, port = "Garage", 3900
 
     def version(self) -> str:
         # A build for conda reports a commit of its recipe; the record of the package has the release.
         for record in self.program.parent.parent.glob("conda-meta/garage-[0-9]*.json"):
             return str(json.loads(record.read_text())["version"])
-        return run(self.program, "--version").split()[1]
+        return super().version()
 
     def configure(self, host: int) -> Path:
-        address = self.topology.address(host)
+        [disk] = self.mount_disks(host, 1)
         return self.write(
-            f"garage{host}.toml", f'metadata_dir = "{self.disk(host)}/meta"', f'data_dir = "{self.disk(host)}/data"',
-            'db_engine = "lmdb"', "metadata_fsync = true", "data_fsync = true", f"replication_factor = {self.copies}",
-            f'rpc_secret = "{SECRET_KEY}"', f'rpc_bind_addr = "{address}:3901"', f'rpc_public_addr = "{address}:3901"',
-            "[s3_api]", 's3_region = "us-east-1"', f'api_bind_addr = "{address}:3900"')
+            f"garage{host}.toml", f'metadata_dir = "{disk}/meta"', f'data_dir = "{disk}/data"',
+            'db_engine = "lmdb"', "metadata_fsync = true", "data_fsync = true", f"replication_factor = {COPIES}",
+            f'rpc_secret = "{SECRET_KEY}"', f'rpc_bind_addr = "{address(host)}:3901"', f'rpc_public_addr = "{address(host)}:3901"',
+            "[s3_api]", 's3_region = "us-east-1"', f'api_bind_addr = "{address(host)}:{self.port}"')
 
-    def start(self) -> list[str]:
+    def start(self) -> None:
+        self.environment["RUST_LOG"] = "warn"
         files = [self.configure(host) for host in self.hosts]
         for host, file in zip(self.hosts, files):
-            self.launch(host, "-c", file, "server", RUST_LOG="warn")
+            self.launch(host, self.program, "-c", file, "server")
         admin = (self.program, "-c", files[0])
         for host, file in zip(self.hosts, files):
             node = self.retry(self.program, "-c", file, "node", "id", "--quiet")
@@ -288,34 +259,32 @@ class Garage(Store):
         self.retry(*admin, "layout", "apply", "--version", "1")
         self.retry(*admin, "key", "import", "--yes", "-n", "bench", ACCESS_KEY, SECRET_KEY)
         self.retry(*admin, "key", "allow", "--create-bucket", "bench")
-        return [f"{self.topology.address(host)}:3900" for host in self.hosts]
 
 
 class Seaweed(Store):
-    name = "SeaweedFS"
+    """SeaweedFS with a volume server and one disk for each host. The master, the names and the S3 gateway are on the first host."""
 
-    def settings(self) -> str:
-        cluster = f"{len(self.hosts)} hosts: a volume server each and replication `002`; the master, the names and the S3 gateway stay on one host."
-        return sentences(
-            "`weed server -s3` with a single master, volumes of 1 GiB, `fsync` on for `/buckets/`, no telemetry.",
-            (self.copies > 1, cluster), (self.topology.disks, "One directory a host."), (self.topology.tls == "hosts", "No TLS."))
+    name, port = "SeaweedFS", 8333
+
+    @property
+    def serving_hosts(self) -> range:
+        return self.hosts[:1]
 
     def version(self) -> str:
-        return self.retry(self.program, "version").split()[2]
+        return subprocess.run([self.program, "version"], capture_output=True, text=True, check=False).stdout.split()[2]
 
-    def start(self) -> list[str]:
+    def start(self) -> None:
         identities = self.write("identities.json", json.dumps({"identities": [{
             "name": "bench", "actions": ["Admin", "Read", "Write", "List"],
             "credentials": [{"accessKey": ACCESS_KEY, "secretKey": SECRET_KEY}]}]}))
-        master = self.topology.address(1)
+        master, disks = address(1), {host: self.mount_disks(host, 1)[0] for host in self.hosts}
         self.launch(
-            1, "server", f"-ip={master}", f"-dir={self.disk(1)}", "-volume.max=100", "-master.volumeSizeLimitMB=1024",
-            "-master.peers=none", "-master.telemetry=false", f"-master.defaultReplication=00{self.copies - 1}",
-            "-s3", f"-s3.config={identities}")
+            1, self.program, "server", f"-ip={master}", f"-dir={disks[1]}", "-volume.max=100", "-master.volumeSizeLimitMB=1024",
+            "-master.peers=none", "-master.telemetry=false", f"-master.defaultReplication=00{COPIES - 1}", "-s3", f"-s3.config={identities}")
         for host in self.hosts[1:]:
             self.launch(
-                host, "volume", f"-ip={self.topology.address(host, master)}", f"-port={8080 + host}", f"-dir={self.disk(host)}",
-                "-max=100", f"-mserver={master}:9333")
+                host, self.program, "volume", f"-ip={address(host)}", f"-port={8080 + host}", f"-dir={disks[host]}", "-max=100",
+                f"-mserver={master}:9333")
         rules = self.write("filer.conf", json.dumps({"locations": [{"locationPrefix": "/buckets/", "fsync": True}]}))
-        self.retry("curl", "-fsS", "--max-time", "10", "--form", f"file=@{rules}", f"http://{master}:8888/etc/seaweedfs/filer.conf")
-        return [f"{master}:8333"]
+        self.retry("curl", "-fsS", "--noproxy", "*", "--max-time", "10", "--form", f"file=@{rules}",
+                   f"http://{master}:8888/etc/seaweedfs/filer.conf")

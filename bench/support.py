@@ -1,4 +1,5 @@
-"""What the benches in Python share: a private network and directory, the S3 client, and tables as in support.bash."""
+"""What all benches share: options, a private network and directory, the client, and tables."""
+import argparse
 import contextlib
 import ctypes
 import os
@@ -15,12 +16,7 @@ BENCH = Path(__file__).resolve().parent
 KIB, MIB = 1 << 10, 1 << 20
 # Garage accepts only keys of this form.
 ACCESS_KEY, SECRET_KEY = "GK" + "b0" * 12, "c1" * 32
-# A further address of the private loopback: the hosts of a MinIO cluster refuse 127.0.0.0/8 in a container.
-EXTRA_ADDRESS = "192.0.2.1"
 CLONE_NEWNS, CLONE_NEWNET = 0x20000, 0x40000000
-DISK_SIZE = "8G"
-# Lazy initialization would write during the measurement.
-MKFS_OPTIONS = {"ext4": ["-F", "-m", "0", "-E", "lazy_itable_init=0", "-I", "512"], "xfs": []}
 
 Table = list[list[str]]
 
@@ -33,7 +29,8 @@ class Workspace:
     data: Path
 
     def compile(self, name: str, *arguments: str | Path) -> Path:
-        run("gcc", "-O2", "-Wall", "-Wextra", "-o", self.files / name, *arguments)
+        if not (self.files / name).exists():
+            run("gcc", "-O2", "-Wall", "-Wextra", "-o", self.files / name, *arguments)
         return self.files / name
 
 
@@ -48,38 +45,54 @@ class Job:
     keys: int
     clients: int
 
+    @property
+    def counts_bytes(self) -> bool:
+        return self.size >= MIB
+
+    @property
+    def unit(self) -> str:
+        return "MiB/s" if self.counts_bytes else "requests/s"
+
 
 @dataclass(frozen=True)
 class Outcome:
     """The result of a job, with the first error if there was one."""
 
+    job: Job
     succeeded: int
     failed: int
     seconds: float
     error: str
 
+    @property
+    def amount(self) -> float:
+        """The MiB or the requests that succeeded, depending on the job's unit."""
+        return self.succeeded * (self.job.size / MIB if self.job.counts_bytes else 1)
+
+    @property
+    def rate(self) -> float:
+        return self.amount / self.seconds
+
+    def describe(self) -> str:
+        return f"{self.job.name}: {self.succeeded} succeeded, {self.failed} failed: {self.error}"
+
 
 class Client:
     """The program in s3-load/. With an authority, it uses TLS."""
 
-    def __init__(self, workspace: Workspace, authority: Path | None = None) -> None:
+    def __init__(self, workspace: Workspace, authority: Path | None) -> None:
         self.program = workspace.compile("s3-load", *BENCH.glob("s3-load/*.c"), "-pthread", "-lssl", "-lcrypto")
-        os.environ.update(AWS_ACCESS_KEY_ID=ACCESS_KEY, AWS_SECRET_ACCESS_KEY=SECRET_KEY)
+        self.environment = {"AWS_ACCESS_KEY_ID": ACCESS_KEY, "AWS_SECRET_ACCESS_KEY": SECRET_KEY}
         if authority:
-            os.environ["S3_LOAD_AUTHORITY"] = str(authority)
+            self.environment["S3_LOAD_AUTHORITY"] = str(authority)
 
-    def command(self, job: Job, endpoints: Sequence[str], seconds: float = 0) -> list[str]:
-        return [str(word) for word in (self.program, job.operation, job.prefix, job.size, job.keys, job.clients, seconds, *endpoints)]
-
-    def run(self, job: Job, endpoints: Sequence[str], seconds: float = 0, times: Path | None = None) -> Outcome:
-        """The file `times` gets a line for each success, with the seconds since the start."""
-        environment = os.environ | ({"S3_LOAD_TIMES": str(times)} if times else {})
-        done = subprocess.run(
-            self.command(job, endpoints, seconds), capture_output=True, text=True, errors="replace", check=False, env=environment)
+    def run(self, job: Job, endpoints: Sequence[str], seconds: float) -> Outcome:
+        command = [str(word) for word in (self.program, job.operation, job.prefix, job.size, job.keys, job.clients, seconds, *endpoints)]
+        done = subprocess.run(command, capture_output=True, text=True, errors="replace", check=False, env=self.environment)
         if not done.stdout:
             sys.exit(f"{job.name}: the client ended with status {done.returncode}: {done.stderr}")
         succeeded, failed, duration = done.stdout.split()
-        return Outcome(int(succeeded), int(failed), float(duration), done.stderr.strip())
+        return Outcome(job, int(succeeded), int(failed), float(duration), done.stderr.strip())
 
 
 def run(*command: str | Path) -> str:
@@ -87,25 +100,17 @@ def run(*command: str | Path) -> str:
     return subprocess.run(command, stdout=subprocess.PIPE, text=True, check=True).stdout
 
 
-def isolate() -> None:
-    """Gives this process its own mounts, and a network with only a loopback. enter_network in support.bash explains the routes."""
-    if ctypes.CDLL(None, use_errno=True).unshare(CLONE_NEWNS | CLONE_NEWNET):
-        sys.exit(f"cannot create a network namespace ({os.strerror(ctypes.get_errno())}): run this as root")
-    run("mount", "--make-rslave", "/")
-    for command in (
-        "link set lo up",
-        f"address add {EXTRA_ADDRESS}/32 dev lo",
-        f"route replace table local local {EXTRA_ADDRESS} dev lo src {EXTRA_ADDRESS} congctl cubic",
-        "route replace table local local 127.0.0.0/8 dev lo src 127.0.0.1 congctl cubic",
-        "route del table local local 127.0.0.1 dev lo",
-    ):
-        run("ip", *command.split())
+def call_bash(script: str, function: str, *arguments: object) -> None:
+    """Calls a function of a file in scripts/."""
+    subprocess.run(["bash", "-ec", 'source "$0"; "$@"', BENCH.parent / "scripts" / script, function, *map(str, arguments)], check=True)
 
 
 @contextlib.contextmanager
-def isolated_workspace(disk: Path | None) -> Iterator[Workspace]:
-    """Isolates this process. The data goes to a directory of `disk`, or to a fresh tmpfs."""
-    isolate()
+def isolated_workspace(disk: Path | None = None) -> Iterator[Workspace]:
+    """Gives this process its own mounts and an empty network. The data goes to a directory of `disk`, or to a fresh tmpfs."""
+    if ctypes.CDLL(None, use_errno=True).unshare(CLONE_NEWNS | CLONE_NEWNET):
+        sys.exit(f"cannot create a network namespace ({os.strerror(ctypes.get_errno())}): run this as root")
+    run("mount", "--make-rslave", "/")
     signal.signal(signal.SIGTERM, lambda *_: sys.exit("terminated"))
     with contextlib.ExitStack() as cleanup:
         files = cleanup.enter_context(tempfile.TemporaryDirectory(prefix="kvnode-bench."))
@@ -116,22 +121,33 @@ def isolated_workspace(disk: Path | None) -> Iterator[Workspace]:
         yield Workspace(Path(files), Path(data).resolve())
 
 
-@contextlib.contextmanager
-def mounted_disks(directory: Path, count: int, file_system: str | None = None) -> Iterator[list[Path]]:
-    """Yields fresh file systems in a directory: each in a sparse file, or a tmpfs if the directory is in memory and no type is given."""
-    points = [directory / f"disk{number}" for number in range(count)]
-    with contextlib.ExitStack() as cleanup:
-        for point in points:
-            point.mkdir(parents=True, exist_ok=True)
-            if not file_system and run("stat", "--file-system", "--format=%T", point).strip() == "tmpfs":
-                run("mount", "-t", "tmpfs", "-o", f"size={DISK_SIZE}", "tmpfs", point)
-            else:
-                with tempfile.NamedTemporaryFile(dir=directory) as image:
-                    run("truncate", "--size", DISK_SIZE, image.name)
-                    run(f"mkfs.{file_system or 'ext4'}", "-q", *MKFS_OPTIONS[file_system or "ext4"], image.name)
-                    run("mount", "-o", "loop", image.name, point)
-            cleanup.callback(run, "umount", "--lazy", point)
-        yield points
+def option_parser(description: str | None) -> argparse.ArgumentParser:
+    """Returns a parser with the options that every bench has."""
+    parser = argparse.ArgumentParser(description=description, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("kvnode", metavar="KVNODE", help="the program; kvctl must be beside it, or in ../bin as in the packages")
+    parser.add_argument("--results", metavar="DIR", type=Path, help="also write the tables here, as TSV")
+    return parser
+
+
+def count(text: str) -> int:
+    """The type of an option that is a positive whole number."""
+    if int(text) <= 0:
+        raise ValueError(text)
+    return int(text)
+
+
+def duration(text: str) -> float:
+    """The type of an option that is a positive number of seconds."""
+    if not 0 < float(text) < float("inf"):
+        raise ValueError(text)
+    return float(text)
+
+
+def find_kvctl(kvnode: Path) -> Path:
+    for path in (kvnode.with_name("kvctl"), kvnode.parent.parent / "bin/kvctl"):
+        if path.is_file():
+            return path
+    refuse(f"kvctl is neither beside {kvnode} nor in ../bin")
 
 
 def refuse(reason: str) -> NoReturn:
@@ -140,12 +156,16 @@ def refuse(reason: str) -> NoReturn:
     sys.exit(2)
 
 
+def write_table(path: Path, table: Table) -> None:
+    path.parent.mkdir(parents=True, exist_ok=True)
+    path.write_text("".join("\t".join(row) + "\n" for row in table))
+
+
 def show_table(title: str, name: str, table: Table, results: Path | None) -> None:
     """Prints a table, and keeps it as NAME.tsv in the directory `results`."""
     widths = [max(map(len, column)) for column in zip(*table)]
     print(f"\n{title}")
     for row in table:
-        print("".join(f"  {cell:{width}}" for cell, width in zip(row, widths)).rstrip())
+        print("".join(f"  {cell:{width}}" for cell, width in zip(row, widths)).rstrip(), flush=True)
     if results:
-        results.mkdir(parents=True, exist_ok=True)
-        (results / f"{name}.tsv").write_text("".join("\t".join(row) + "\n" for row in table))
+        write_table(results / f"{name}.tsv", table)

@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Clusters of four nodes on 127.0.0.1…4:7776, for the tests, the benches and the demonstration. To be sourced.
+# Clusters of four nodes on 127.0.0.1…4:7776, for the tests and the demonstration. To be sourced.
 #
 # KVNODE is the binary. CLUSTER is a directory; node N has in it its configuration (nodeN.conf and drop-ins), its
 # data (nodeN/), what it wrote (nodeN.log) and its process (nodeN.pid). NODE_START_SECONDS_MAX is how long one may take to

@@ -1,9 +1,8 @@
-// The client of bench/rivals and bench/requests: a thread and a connection for each client, cheap enough to leave the processors
-// to the stores. The access key is in AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
+// The client of all benches: a thread and a connection for each client, cheap enough to leave the processors to the stores.
+// The access key is in AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
 // If S3_LOAD_AUTHORITY names a PEM file, it uses TLS and trusts that authority.
 //
 // Prints the operations that succeeded, those that failed, and the seconds until the last one ended.
-// If S3_LOAD_TIMES names a file, it writes a line there for each success, with the seconds since the start.
 #define _GNU_SOURCE
 #include <ctype.h>
 #include <err.h>
@@ -55,7 +54,6 @@ static struct {
   size_t bytes, keys;
   int lanes;
   double start, deadline;
-  FILE *times;
 } job;
 static atomic_size_t started, succeeded, failed;
 static _Atomic uint64_t next_serial;
@@ -76,7 +74,7 @@ static bool make_bucket(struct connection *connection, const char *path) {
 static bool upload(struct connection *connection, const char *path, const char *query, size_t length, enum signing signing) {
   struct request request = {
       .method = "PUT", .path = path, .query = query, .length = length, .serial = next_serial++, .signing = signing};
-  return perform(connection, request) == 200;
+  return perform(connection, request) / 100 == 2;
 }
 
 static bool download(struct connection *connection, const char *path, enum signing signing) {
@@ -90,9 +88,11 @@ static bool put_signed(struct connection *connection, const char *path) {
   return upload(connection, path, NULL, job.bytes, SIGN_PAYLOAD);
 }
 
+static bool put_plain(struct connection *connection, const char *path) { return upload(connection, path, NULL, job.bytes, BEARER); }
+
 static bool get(struct connection *connection, const char *path) { return download(connection, path, SIGN_HEAD); }
 
-static bool get_plain(struct connection *connection, const char *path) { return download(connection, path, SIGN_NOTHING); }
+static bool get_plain(struct connection *connection, const char *path) { return download(connection, path, BEARER); }
 
 static bool head(struct connection *connection, const char *path) {
   return perform(connection, (struct request){.method = "HEAD", .path = path}) == 200;
@@ -174,7 +174,7 @@ static bool put_multipart(struct connection *connections, const char *path) {
 static const struct operation OPERATIONS[] = {
     {"bucket", make_bucket, .covers_keys = true},
     {"put", put, .is_timed = true, .covers_keys = true},
-    {"put-timed", put, .is_timed = true},
+    {"put-plain", put_plain, .is_timed = true, .covers_keys = true},
     {"put-signed", put_signed, .is_timed = true, .covers_keys = true},
     {"put-multipart", put_multipart, .is_timed = true, .covers_keys = true},
     {"put-parallel", put_multipart, .is_timed = true, .covers_keys = true, .is_parallel = true},
@@ -210,7 +210,6 @@ static void *run_client(void *host) {
     snprintf(path, sizeof path, BUCKET "/%s%08zu", job.prefix, number % job.keys);
     if (job.operation->run(connection, path)) {
       succeeded++;
-      if (job.times) fprintf(job.times, "%.6f\n", now() - job.start);
     } else if (failed++ == 0) {
       const struct response *response = &connection->response;
       warnx("%s %s: status %d, %zu bytes: %.300s", job.operation->name, path, response->status, response->length, response->text);
@@ -232,9 +231,8 @@ int main(int count, char **arguments) {
   char **hosts = arguments + 7;
   if (job.keys == 0 || clients < 1 || clients > CLIENTS_MAX) errx(EX_USAGE, USAGE);
   prepare_noise();
-  const char *authority = getenv("S3_LOAD_AUTHORITY"), *times = getenv("S3_LOAD_TIMES");
+  const char *authority = getenv("S3_LOAD_AUTHORITY");
   if (authority) prepare_tls(authority);
-  if (times && !(job.times = fopen(times, "w"))) err(EX_CANTCREAT, "%s", times);
 
   pthread_t threads[CLIENTS_MAX];
   job.start = now();

@@ -118,7 +118,9 @@ static bool send_request(struct connection *connection, const struct request *re
   int length = snprintf(head, sizeof head, "%s %s%s%s HTTP/1.1\r\nHost: %s\r\n", request->method, request->path,
                         request->query ? "?" : "", request->query ? request->query : "", connection->host);
   if (request->signing == SIGN_PAYLOAD) hash_body(request, payload_hash);
-  if (request->signing != SIGN_NOTHING) {
+  if (request->signing == BEARER) {
+    length += snprintf(head + length, sizeof head - length, "Authorization: Bearer %.128s\r\n", getenv("AWS_SECRET_ACCESS_KEY"));
+  } else {
     length += write_signature(head + length, sizeof head - length, connection->host, request, payload_hash);
   }
   if (strcmp(request->method, "PUT") == 0 || strcmp(request->method, "POST") == 0) {

@@ -7,7 +7,8 @@
 
 enum { PIECE_BYTES = 1 << 20, HEAD_BYTES = 8192, ETAG_BYTES = 128, DIGEST_BYTES = 32, HEX_BYTES = 2 * DIGEST_BYTES + 1 };
 
-enum signing { SIGN_HEAD, SIGN_PAYLOAD, SIGN_NOTHING };
+// BEARER sends the secret instead of a signature, so kvnode treats the request as plain HTTP.
+enum signing { SIGN_HEAD, SIGN_PAYLOAD, BEARER };
 
 struct request {
   const char *method, *path;
