@@ -209,7 +209,7 @@ single_reads() { metric 2 'kvnode_requests_total{dialect="http",operation="GET",
   put 1 "$other" small
   keys=()
   for number in {1..24}; do keys+=("$(key_owned_by $((number % 3 + 2)) "stream$number-")"); done
-  setpriv --pdeathsig KILL /usr/bin/python3 "$REPOSITORY/bench/streams.py" 127.0.0.1:7776 large $((8 << 20)) "$PWD/begun" \
+  setpriv --pdeathsig KILL /usr/bin/python3 "$HELPERS/load/streams.py" 127.0.0.1:7776 large $((8 << 20)) "$PWD/begun" \
     "${keys[@]}" >rate 3>&- </dev/null &
   streams=$!
   eventually 60 test -e begun
