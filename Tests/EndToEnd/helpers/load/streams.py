@@ -9,13 +9,80 @@ status 1 as soon as an answer is wrong.
 import mmap
 import os
 import signal
+import socket
 import struct
 import sys
 import time
 
-from client import HTTP, BUFFER_BYTES, WrongAnswer, put_head
-
+TIMEOUT_SECONDS = 600
+BUFFER_BYTES = 1 << 20
 ENDINGS = {signal.SIGTERM, signal.SIGCHLD}
+
+
+class WrongAnswer(Exception):
+    pass
+
+
+class HTTP:
+    """Requests over one connection, which is kept."""
+
+    def __init__(self, address):
+        self.connection = connect(address)
+        self.buffer = memoryview(bytearray(BUFFER_BYTES))
+        # What was received of an answer that the caller has not asked for yet.
+        self.rest = b""
+
+    def put(self, key, source, length):
+        self.connection.sendall(put_head(key, length), socket.MSG_MORE)
+        send_repeated(self.connection, source, length)
+        self.discard(self.answer_length(key))
+
+    def answer_length(self, key):
+        """Receives the head of an answer."""
+        while b"\r\n\r\n" not in self.rest:
+            received = self.connection.recv(BUFFER_BYTES)
+            if not received:
+                raise WrongAnswer("%s: the connection was closed" % key)
+            self.rest += received
+        head, self.rest = self.rest.split(b"\r\n\r\n", 1)
+        status, *lines = head.decode().split("\r\n")
+        fields = dict(line.lower().split(": ", 1) for line in lines)
+        if status.split()[1] not in ("200", "201", "204"):
+            raise WrongAnswer("%s: %s" % (key, status))
+        if status.split()[1] == "204":
+            return 0
+        return int(fields["content-length"])
+
+    def discard(self, length):
+        taken = min(length, len(self.rest))
+        self.rest = self.rest[taken:]
+        receive(self.connection, self.buffer, length - taken)
+
+
+def connect(address):
+    host, port = address.split(":")
+    connection = socket.create_connection((host, int(port)), TIMEOUT_SECONDS)
+    # The last segment of a value must not wait for an acknowledgement.
+    connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+    return connection
+
+
+def put_head(key, length):
+    return b"PUT /%s HTTP/1.1\r\nHost: bench\r\nContent-Length: %d\r\n\r\n" % (key.encode(), length)
+
+
+def send_repeated(connection, source, length):
+    size = os.fstat(source.fileno()).st_size
+    while length > 0:
+        length -= connection.sendfile(source, 0, min(length, size))
+
+
+def receive(connection, buffer, length):
+    while length > 0:
+        count = connection.recv_into(buffer, min(length, len(buffer)))
+        if count == 0:
+            raise WrongAnswer("the answer ended %d bytes early" % length)
+        length -= count
 
 
 class Stream:
