@@ -25,6 +25,15 @@ import Testing
     #expect(meter.bytesPerSecond == 250)
   }
 
+  @Test func restartsWhenBytesAreWithdrawn() {
+    var meter = RateMeter()
+    meter.record(bytes: 5000, atSeconds: 1)
+    meter.record(bytes: 0, atSeconds: 2)
+    #expect(meter.bytesPerSecond == nil)
+    meter.record(bytes: 100, atSeconds: 3)
+    #expect(meter.bytesPerSecond == 100)
+  }
+
   @Test func comparesAcrossAPause() {
     var meter = RateMeter()
     meter.record(bytes: 0, atSeconds: 0)

@@ -24,6 +24,8 @@ struct CommandError: Error, Equatable, Sendable {
     case sourceReplaced
     /// The access key may not read what an import has stored.
     case readingDenied
+    /// A single PUT was abandoned, because it would take too long.
+    case uploadTooSlow
   }
 
   let status: ExitStatus
@@ -38,6 +40,8 @@ struct CommandError: Error, Equatable, Sendable {
   var mayBeRetried = true
   /// Whether a node responded that the request conflicts with the current state (HTTP 409).
   private(set) var isConflict = false
+  /// Whether a node responded that it had waited too long for the request's bytes (HTTP 408).
+  private(set) var isRequestTimeout = false
 
   /// The whole text, as it is printed.
   var message: String { advice.map { "\(line)\n\($0)" } ?? line.description }
@@ -72,7 +76,7 @@ struct CommandError: Error, Equatable, Sendable {
       default: .failure
       }
     self.init(status, subject: subject, reason, cause: code.map(Cause.node))
-    isConflict = httpStatus == 409
+    (isConflict, isRequestTimeout) = (httpStatus == 409, httpStatus == 408)
   }
 }
 

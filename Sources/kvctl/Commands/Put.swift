@@ -16,6 +16,9 @@ struct Put: ParsableCommand {
       The checksum of the stored value is compared with that of the bytes sent. Without --content-type, the type \
       follows from the extension, such as image/jpeg for .jpg, so that browsers can display the value.
 
+      A file above 64 MiB becomes a resumable upload if it would take more than about 30 seconds, or if its first \
+      attempt breaks. Running the command again resumes such an upload.
+
       With -r, the file a/b in the directory becomes the key prefix/a/b. Values that are already up to date are \
       skipped.
       """,
@@ -66,6 +69,7 @@ struct Put: ParsableCommand {
           throw refusal
         }
         var isKept = false
+        let lastRate = LastUploadRate()
         for value in values {
           var terms = terms
           terms.contentType = terms.contentType ?? ContentTypeGuess.type(of: value.key, from: value.path)
@@ -76,7 +80,7 @@ struct Put: ParsableCommand {
           do throws(CommandError) {
             try await retries.run(isRepeatable: isRepeatable) { () async throws(CommandError) in
               try await Put.put(
-                value.key, value.path, firstBytes, terms, nodes, showsProgress: showsProgress, isJSON: isJSON)
+                value.key, value.path, firstBytes, terms, nodes, lastRate, showsProgress: showsProgress, isJSON: isJSON)
             }
           } catch {
             guard terms.isNew, values.count > 1, error.status == .preconditionFailed else { throw error }
@@ -114,8 +118,7 @@ struct Put: ParsableCommand {
   /// Uploads one file. `firstBytes` are the bytes that have already been read from it.
   private static func put(
     _ key: Key, _ path: String, _ firstBytes: [UInt8], _ terms: Upload.WriteOptions, _ nodes: Nodes,
-    showsProgress: Bool,
-    isJSON: Bool
+    _ lastRate: LastUploadRate, showsProgress: Bool, isJSON: Bool
   ) async throws(CommandError) {
     let name = path == "-" ? "standard input" : path
     let file = try CommandError.wrappingFileError(name) { () throws(SystemError) in
@@ -128,15 +131,12 @@ struct Put: ParsableCommand {
     let progress = ProgressBar("PUT \(key)", isWanted: showsProgress)
     progress.begin("PUT \(key)", totalBytes: byteCount)
     defer { progress.end() }
-    var resumed: ValueChecksum?
-    if byteCount == status.byteCount, status.byteCount >= ResumableUpload.bytesMin {
-      resumed = try await ResumableUpload(
-        file, status, name: name, to: key, terms, nodes, onBytesSent: progress.addTransferredBytes
-      ).run()
-    }
     let checksum: ValueChecksum
-    if let resumed {
-      checksum = resumed
+    if byteCount == status.byteCount, status.byteCount >= LargeFileUpload.bytesMin {
+      checksum = try await LargeFileUpload(
+        try SharedFile(sharing: file, name: name), status, to: key, terms, nodes, lastRate: lastRate,
+        onBytesSent: progress.addTransferredBytes
+      ).run()
     } else {
       let connection = try await NodeConnection.open(
         nodes.candidates(for: key), nodes.configuration.limits, subject: "PUT \(key)")

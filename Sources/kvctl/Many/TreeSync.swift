@@ -26,6 +26,7 @@ struct TreeSync: Sendable {
   let retries: Retries
   let report: BulkReport
   let permission: PermissionCheck
+  let lastUploadRate = LastUploadRate()
   /// Whether files or values that exist only at the destination are deleted.
   var deletes = false
   /// Whether the user has confirmed with `--all` that an empty prefix is intended.

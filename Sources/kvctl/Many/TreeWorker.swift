@@ -48,11 +48,11 @@ struct TreeWorker: Sendable {
       let file = try CommandError.wrappingFileError(name) { () throws(SystemError) in try open(path) }
       let status = try CommandError.wrappingFileError(name) { () throws(SystemError) in try file.status() }
       guard status.isRegular else { throw CommandError(.failure, "\(name): it is not a file any more") }
-      if status.byteCount >= ResumableUpload.bytesMin,
-        try await ResumableUpload(
-          file, status, name: name, to: key, terms, nodes, onBytesSent: report.addTransferredBytes
-        ).run() != nil
-      {
+      if status.byteCount >= LargeFileUpload.bytesMin {
+        _ = try await LargeFileUpload(
+          try SharedFile(sharing: file, name: name), status, to: key, terms, nodes, lastRate: sync.lastUploadRate,
+          onBytesSent: report.addTransferredBytes
+        ).run()
         return
       }
       try await connections.withConnection(nodes.candidates(for: key), subject: "PUT \(key)") {

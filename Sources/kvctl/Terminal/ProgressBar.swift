@@ -65,8 +65,9 @@ struct RateMeter {
 
   private var samples: [(seconds: Double, bytes: Int)] = []
 
-  /// Records the total number of bytes transferred so far.
+  /// Records the total number of bytes transferred so far. If the total has decreased, the measurement restarts.
   mutating func record(bytes: Int, atSeconds seconds: Double) {
+    if let last = samples.last, bytes < last.bytes { samples = [] }
     samples.append((seconds, bytes))
     let isOld = { (sample: (seconds: Double, bytes: Int)) in seconds - sample.seconds > Self.windowSeconds }
     // One sample older than the window stays, or there would be nothing to compare with after a pause.

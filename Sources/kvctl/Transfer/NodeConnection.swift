@@ -18,6 +18,8 @@ final class NodeConnection {
 
   /// How long to wait for a node's first response if there are other candidates.
   private static let firstByteTimeout = Duration.seconds(3)
+  /// How long to wait for a node to notice that a request has been abandoned.
+  private static let abandonTimeout = Duration.seconds(5)
 
   private init(_ endpoint: Endpoint, _ stream: consuming Stream, subject: String) {
     self.endpoint = endpoint
@@ -147,6 +149,17 @@ final class NodeConnection {
   /// Sends bytes, waiting as often as needed.
   func send(_ bytes: ArraySlice<UInt8>, more: Bool = false) async throws(CommandError) {
     do throws(StreamError) { try await stream.send(bytes, more: more) } catch { throw failure(error) }
+  }
+
+  /// Ends a request before the end of its body, and waits briefly for the node to refuse it. By then the node has
+  /// released the quota and the disk space that it reserved for the value.
+  func abandonRequest() async {
+    isReusable = false
+    // If the node does not respond in time, closing the connection discards the bytes that are still queued.
+    stream.setResetOnClose(true)
+    try? stream.shutdownSending()
+    stream.idleTimeout = min(stream.idleTimeout, Self.abandonTimeout)
+    _ = try? await receiveNextHead()
   }
 
   /// Reads the whole response body and passes it to `consume` in pieces.

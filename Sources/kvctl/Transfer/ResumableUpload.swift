@@ -7,8 +7,6 @@ import KVLinux
 final class ResumableUpload {
   private typealias Field = ResumableRequest.Field
 
-  /// The minimum file size. Sending a smaller file again is faster than resuming it.
-  static let bytesMin = (64 << 20) + 1
   /// How long the upload is retried without progress.
   private static let retryTimeout = Duration.seconds(30)
 
@@ -37,19 +35,34 @@ final class ResumableUpload {
   private var isResumableUploadDeclined = false
 
   init(
-    _ file: borrowing File, _ status: File.Status, name: String, to key: Key, _ terms: Upload.WriteOptions,
-    _ nodes: Nodes,
-    onBytesSent: @escaping (Int) -> Void
-  ) throws(CommandError) {
-    source = try SharedFile(sharing: file, name: name)
+    _ source: SharedFile, _ status: File.Status, to key: Key, _ terms: Upload.WriteOptions, _ nodes: Nodes,
+    _ resumeFile: UploadResumeFile?, onBytesSent: @escaping (Int) -> Void
+  ) {
+    (self.source, self.resumeFile) = (source, resumeFile)
     (self.key, self.writeOptions, self.nodes, self.status, self.onBytesSent) = (key, terms, nodes, status, onBytesSent)
-    resumeFile = UploadResumeFile(key, terms, status)
     handle = resumeFile?.handle
+  }
+
+  /// Starts the upload, and runs it only if the node reports that the value will be stored in parts. Otherwise returns
+  /// nil.
+  func runIfStoredInParts() async throws(CommandError) -> ValueChecksum? {
+    let answer: HTTPResponseHead
+    do throws(CommandError) { answer = try await begin(over: try await connect()) } catch {
+      if isResumableUploadDeclined { return nil }
+      resumeFile?.remove()
+      throw error
+    }
+    if answer.fields.contains(Field.partBytes) { return try await run() }
+    await cancel()
+    resumeFile?.clear()
+    return nil
   }
 
   /// Returns the checksum of the stored value, or nil if the caller must send the file in a single PUT. That is
   /// necessary for an earlier release, or for a disk without free space for both the parts and the value.
-  func run() async throws(CommandError) -> ValueChecksum? {
+  ///
+  /// With `isRetry`, the upload replaces a broken PUT, so even its first request waits for a node to come back.
+  func run(isRetry: Bool = false) async throws(CommandError) -> ValueChecksum? {
     var (failureCount, deadline) = (0, Instant.now)
     while true {
       let reached = (offset, shownBytes)
@@ -59,7 +72,7 @@ final class ResumableUpload {
         await discard()
         if isInForce { return stored }
       } catch {
-        guard error.status == .unreachable, handle != nil else {
+        guard error.status == .unreachable, handle != nil || isRetry else {
           // An upload that was refused for lack of space or of an access key is kept, so that it can be resumed later.
           if isResumableUploadDeclined || handle == nil || error.status != .failure { await discard() }
           if isResumableUploadDeclined { return nil }
@@ -69,8 +82,8 @@ final class ResumableUpload {
           (failureCount, deadline) = (0, .after(Self.retryTimeout))
         }
         guard Instant.now < deadline else {
-          throw CommandError(
-            .unreachable, error.message + (resumeFile == nil ? "" : "; the same command goes on from there"))
+          let isResumable = resumeFile != nil && handle != nil
+          throw CommandError(.unreachable, error.message + (isResumable ? "; the same command goes on from there" : ""))
         }
         _ = await IOExecutor.current.wait(
           until: .after(Retries.pause(afterFailure: min(failureCount, 4), chance: .random(in: 0...1))))
@@ -143,7 +156,7 @@ final class ResumableUpload {
     // Uses POST, because earlier releases would treat such a PUT as storing an empty value.
     var head = HTTPRequestHead(method: "POST", target: HTTPTarget(key: key.bytes))
     head.fields = ["Content-Length": "0", Field.complete: "?0", Field.length: "\(status.byteCount)"]
-    writeOptions.appendTypeAndConditions(to: &head.fields)
+    writeOptions.append(to: &head.fields)
     let answer = try await connection.sendRequest(head)
     // A single PUT needs no free space beyond that of the value it replaces.
     isResumableUploadDeclined = [405, 501, 507].contains(answer.status)
@@ -238,9 +251,14 @@ final class ResumableUpload {
     shownBytes = max(shownBytes, doneBytes)
   }
 
-  /// Discards the upload and its local record. An upload that cannot be deleted now expires later.
+  /// Discards the upload and its local record.
   private func discard() async {
     resumeFile?.remove()
+    await cancel()
+  }
+
+  /// Deletes the upload in the cluster. An upload that cannot be deleted now expires later.
+  private func cancel() async {
     guard let handle else { return }
     (self.handle, wasCompletedByEarlierRun) = (nil, false)
     var head = Self.head("DELETE", key, handle)

@@ -15,10 +15,11 @@ struct Upload {
     /// Lets the node recognise a retry of the same upload.
     var idempotencyKey: IdempotencyKey?
 
-    func appendTypeAndConditions(to fields: inout HTTPFields) {
+    func append(to fields: inout HTTPFields) {
       if let contentType { fields.append("Content-Type", contentType) }
       if let entityTag { fields.append("If-Match", entityTag.matchField) }
       if isNew { fields.append("If-None-Match", "*") }
+      if let idempotencyKey { fields.append(IdempotencyKey.fieldName, idempotencyKey.field) }
     }
   }
 
@@ -109,8 +110,7 @@ struct Upload {
     } else {
       fields.append("Transfer-Encoding", "chunked")
     }
-    writeOptions.appendTypeAndConditions(to: &fields)
-    if let key = writeOptions.idempotencyKey { fields.append(IdempotencyKey.fieldName, key.field) }
+    writeOptions.append(to: &fields)
     if awaitsConsent { fields.append("Expect", "100-continue") }
     return HTTPRequestHead(method: "PUT", target: HTTPTarget(key: key.bytes), fields: fields)
   }

@@ -3,10 +3,14 @@ import KVHTTP
 import KVLinux
 
 /// A file in `~/.cache/kvctl` that holds the handle of an unfinished upload, so that a later run can resume the upload.
+/// During a single PUT, the file holds that request's idempotency key instead, which a later run uses for its retry.
 ///
 /// The file's name is derived from the key, the terms, and the source file's identity and timestamps, so a modified
 /// source starts a new upload.
 final class UploadResumeFile {
+  /// Precedes an idempotency key, which could otherwise be mistaken for a handle.
+  private static let putPrefix = Array("PUT ".utf8)
+
   private let file: File
   private let path: String
 
@@ -27,10 +31,29 @@ final class UploadResumeFile {
   }
 
   /// The handle of the upload that an earlier run started, if any.
-  var handle: UploadHandle? { (try? file.contents(bytesMax: 64)).flatMap { UploadHandle($0[...]) } }
+  var handle: UploadHandle? { UploadHandle(contents[...]) }
 
-  /// Saves the handle. A failure is ignored, because it only prevents resuming.
-  func save(_ handle: UploadHandle) { Array(handle.description.utf8).withBytes { try? file.write($0, at: 0) } }
+  /// The idempotency key of the single PUT that an earlier run did not finish, if any.
+  var idempotencyKey: IdempotencyKey? {
+    let contents = contents
+    guard contents.starts(with: Self.putPrefix) else { return nil }
+    return try? IdempotencyKey(parsing: String(decoding: contents.dropFirst(Self.putPrefix.count), as: UTF8.self))
+  }
+
+  func save(_ handle: UploadHandle) { replaceContents(with: Array(handle.description.utf8)) }
+
+  func save(_ key: IdempotencyKey) { replaceContents(with: Self.putPrefix + key.text.utf8) }
+
+  /// Empties the file, but keeps it locked for the next attempt.
+  func clear() { try? file.truncate(byteCount: 0) }
 
   func remove() { try? Process.remove(path) }
+
+  private var contents: [UInt8] { (try? file.contents(bytesMax: 64)) ?? [] }
+
+  /// Ignores a failure, because it only prevents resuming.
+  private func replaceContents(with bytes: [UInt8]) {
+    clear()
+    bytes.withBytes { try? file.write($0, at: 0) }
+  }
 }

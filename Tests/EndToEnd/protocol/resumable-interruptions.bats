@@ -46,9 +46,9 @@ teardown() {
 
 @test "kvctl stores a file anew that an earlier run has stored unseen, if the value has been deleted since" {
   ln -f "$LARGE" value
-  start_cutter 1000
+  start_cutter 1000 2
   "$KVCTL" put unseen value --node 127.0.0.5 3>&- &
-  eventually 60 test -s cuts
+  eventually 60 has_cuts 2
   kill -KILL $!
   wait $! || true
   # shellcheck disable=SC2034 # The functions of resumable.bash read it.

@@ -115,7 +115,7 @@ teardown() {
   start_cluster
   start_cutter "$cut_bytes"
   "$KVCTL" put key "$file" --node 127.0.0.5
-  (($(wc -l <cuts) >= 4))
+  has_cuts 5
   on_all_copies has_all_copies key key "$file"
   on_all_copies has_no_records
   assert_equal '' "$(ls "$XDG_CACHE_HOME/kvctl")"
@@ -125,10 +125,10 @@ teardown() {
 @test "kvctl goes on where it was killed, although the node was killed too" {
   local client
   start_cluster
-  start_cutter 40000000 once
+  start_cutter 40000000 2
   "$KVCTL" put key "$LARGE" --node 127.0.0.5 3>&- &
   client=$!
-  eventually 60 test -s cuts
+  eventually 60 has_cuts 2
   kill -KILL "$client"
   wait "$client" || true
   upload="key?upload=$(cat "$XDG_CACHE_HOME"/kvctl/upload-*)"
@@ -149,6 +149,6 @@ has_bytes() { [[ $(state 1) =~ ^204\ ..\ [1-9] ]]; }
   start_cluster
   start_cutter 50000000
   timeout 600 /usr/bin/python3 "$HELPERS/clients/page_files.py" resuming http://127.0.0.5:7776 "$LARGE" 3>&-
-  (($(wc -l <cuts) >= 2))
+  has_cuts 3
   gives 2 large "$LARGE"
 }

@@ -210,6 +210,8 @@ replace_and_add() {
   random_file large $((100 * MIB))
   kvctl rule set bucket/ --quota 250M
   aws --endpoint-url "$ENDPOINT" s3 cp --no-progress large s3://bucket/first
+  # Only kvctl reads this setting, and therefore chooses resumable uploads.
+  configure 1 split '[Cluster]' SplitAbove=64M
   kvctl put bucket/second large
   run ! aws --endpoint-url "$ENDPOINT" s3 cp large s3://bucket/third
   assert_matches 'QuotaExceeded.*of its quota of 250 MiB' "$output"

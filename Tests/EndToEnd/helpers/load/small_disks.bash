@@ -127,7 +127,9 @@ add_host() {
   list_hosts 8 1 1s
   for host in {1..8}; do start "$host"; done
   await holds_mib $((disk_mib * 5 / 4))
-  "$KVCTL" put second other --config node1.conf
+  # With this setting, kvctl chooses a resumable upload, which then outgrows the disk of the key's owner.
+  sed '/^Replicas=/a SplitAbove=64M' node1.conf >resumable.conf
+  "$KVCTL" put second other --config resumable.conf
   list_hosts 9 1 1s
   start 9
   settle
