@@ -72,14 +72,15 @@ async function send(upload, signal) {
 
 /** Sends the file, and shows how far it is. */
 async function put(upload, path, signal) {
-  const startedAt = performance.now();
   const conditions = upload.replaces ? {} : { "If-None-Match": "*" };
+  let startedAt = performance.now();
   const progress = (loaded) => {
-    Object.assign(upload, { loaded, speed: loaded / ((performance.now() - startedAt) / 1000) });
+    if (loaded === 0) startedAt = performance.now();
+    Object.assign(upload, { loaded, speed: loaded && loaded / ((performance.now() - startedAt) / 1000) });
     showUploads();
   };
-  const resumed = upload.file.size >= resumableBytesMin && (await sendResumably(upload, path, conditions, signal, progress));
-  return resumed || sendBody(path, upload.file, { ...conditions, "Idempotency-Key": `"${upload.identity}"` }, signal, progress);
+  const stored = upload.file.size >= largeBytesMin && (await sendLarge(upload, path, conditions, signal, progress));
+  return stored || sendBody(path, upload.file, { ...conditions, ...identityField(upload) }, signal, progress);
 }
 
 function cancelUpload(upload) {
