@@ -115,22 +115,25 @@ struct DiskCommand: ParsableCommand {
       let disk = disk.map { $0.count > 1 && $0.hasSuffix("/") ? String($0.dropLast()) : $0 }
       let path = path.map { $0 == configuration.dataDirectory ? $0 : Process.resolvedPath($0) ?? $0 }
       // If this fails, the node reports what is wrong with the path.
-      if let path { try? Self.prepare(path, configuration) }
+      let emptyPath = path.flatMap { (try? Self.prepare($0, configuration)) == true ? $0 : nil }
+      let nonSharing = emptyPath.flatMap { NonSharingDisk.probe($0, on: configuration.nodeName) }
       let query = [("disk", disk), ("path", path)].compactMap { name, value in value.map { (name, $0) } }
       try Runtime.run { () async throws(CommandError) in
         try StandardOutput().write(
           "\(try await LayoutClient.sendCommand(name, about: "disk", query, connectionOptions, configuration))\n")
       }
+      if let nonSharing { NonSharingDisk.printNote(about: [nonSharing]) }
     }
 
     /// Creates the store's directory on an empty disk and gives it to the node's user. A new file system belongs to
-    /// root, so the node cannot do this itself.
-    private static func prepare(_ path: String, _ configuration: Configuration) throws(SystemError) {
+    /// root, so the node cannot do this itself. Returns whether `path` is an empty disk.
+    private static func prepare(_ path: String, _ configuration: Configuration) throws(SystemError) -> Bool {
       guard try MountTable().disks(matching: configuration.diskPatterns).contains(where: { $0.path == path }),
         try DiskFiles.content(of: path) == .empty
-      else { return }
+      else { return false }
       try Directory(path: path).makeAndOpen(DiskFiles.storeName).give(
         toOwnerOf: Directory(path: configuration.dataDirectory))
+      return true
     }
   }
 }

@@ -33,6 +33,7 @@ struct JoinCommand: ParsableCommand {
       let directory = try ownHost.directory()
       var lines = try Installation.run(bundle, in: directory, isDryRun: ownHost.isDryRun)
       if !ownHost.isDryRun {
+        NonSharingDisk.printNote(about: NonSharingDisk.extract(from: &lines))
         // A command on another host has superseded any command that was interrupted here.
         UnfinishedCommand.forget(in: directory)
         if self.bundle != "-", let line = BundleFile.removeSecrets(from: self.bundle, of: bundle.cluster) {

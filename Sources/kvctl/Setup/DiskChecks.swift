@@ -12,6 +12,8 @@ struct DiskChecks {
   private(set) var paths: [String] = []
   /// The disks that already hold a store, each with its member name.
   private(set) var takenBack: [(path: String, name: String)] = []
+  /// The new disks that cannot share blocks.
+  private(set) var nonSharing: [NonSharingDisk] = []
   private let dataPath: String
 
   /// Fails if any of the bundle's disks is unusable. `planned` is the configuration after installing the bundle.
@@ -74,6 +76,7 @@ struct DiskChecks {
   {
     let content = try DiskFiles.content(of: path)
     if content == .otherFiles { return "is not empty; move its files away, or leave it out of --disks" }
+    if content == .empty, let disk = NonSharingDisk.probe(path, on: bundle.host) { nonSharing.append(disk) }
     guard case .store(let label) = content, !isInUse else { return nil }
     let found = (try? LayoutFile.readWithDiskID(inDataDirectory: DiskFiles.storePath(on: path))) ?? nil
     let layout = found?.contents.record.known

@@ -47,7 +47,8 @@ struct Installation {
       let installation = try Installation(bundle, directory)
       if !isDryRun { try bundle.purpose == .leave ? installation.leaveCluster() : installation.install() }
       lines =
-        installation.summaryLines(isDryRun: isDryRun) + (isDryRun ? try installation.closedPorts().map(\.line) : [])
+        installation.summaryLines(isDryRun: isDryRun) + (installation.disks?.nonSharing.map(\.line) ?? [])
+        + (isDryRun ? try installation.closedPorts().map(\.line) : [])
     }
     _ = consume lock
     return lines

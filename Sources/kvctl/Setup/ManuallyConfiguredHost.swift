@@ -20,6 +20,7 @@ struct ManuallyConfiguredHost {
   private var plannedConfigurationFiles: [String: [UInt8]]
   private var transitionalSecret: [UInt8]?
   private var notes: [String] = []
+  private var nonSharingDisks: [NonSharingDisk] = []
 
   /// Performs the bundle's step, and returns messages for the user. A dry run performs all steps, in memory only.
   static func run(_ bundle: Bundle, in directory: HostDirectory, isDryRun: Bool) throws(CommandError) -> [String] {
@@ -31,7 +32,7 @@ struct ManuallyConfiguredHost {
     let what =
       changed.isEmpty
       ? "has its files already" : "\(isDryRun ? "would write" : "wrote") \(changed.joined(separator: " "))"
-    return (host.notes + [what]).map { "\(bundle.host): \($0)" }
+    return (host.notes + [what]).map { "\(bundle.host): \($0)" } + host.nonSharingDisks.map(\.line)
   }
 
   private init(_ bundle: Bundle, _ directory: HostDirectory, isDryRun: Bool) throws(CommandError) {
@@ -93,8 +94,9 @@ struct ManuallyConfiguredHost {
     guard !bundle.disks.isEmpty else { return }
     assign("Disks", in: "Node", (current.diskPatterns + bundle.disks).withoutRepeats, .hostSettings)
     assign("DisksOnly", in: "Node", ["yes"], .hostSettings)
-    let paths = try DiskChecks(bundle, try directory.configuration(of: plannedConfigurationFiles), directory).paths
-    notes.append("\(Counted(paths.count, "disk")): \(paths.joined(separator: " "))")
+    let disks = try DiskChecks(bundle, try directory.configuration(of: plannedConfigurationFiles), directory)
+    notes.append("\(Counted(disks.paths.count, "disk")): \(disks.paths.joined(separator: " "))")
+    nonSharingDisks = disks.nonSharing
   }
 
   private mutating func trustClusterAuthority(_ current: Configuration) throws(CommandError) {

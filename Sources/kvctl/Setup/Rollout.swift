@@ -34,12 +34,13 @@ final class Rollout {
   var usesSSH: Bool { shell != nil }
 
   /// Performs a dry run on every reachable host, and returns a description of the planned changes. Fails if a host
-  /// would refuse its bundle.
+  /// would refuse its bundle. Prints a note if new disks cannot share blocks.
   func check(_ deliveries: [Delivery], showsContents: Bool = false) throws(CommandError) -> [String] {
     do throws(CommandError) {
       var lines: [String] = []
       for delivery in deliveries where !absent.contains(delivery.peer.name) { lines += try dryRun(delivery) }
       if usesSSH { try checkPorts(lines.compactMap(PortProbe.init), deliveries) }
+      NonSharingDisk.printNote(about: NonSharingDisk.extract(from: &lines))
       return lines.filter { PortProbe(line: $0) == nil && (showsContents || !$0.hasPrefix(" ")) }
     } catch {
       throw CommandError(error.status, "\(error.message)\nnothing was changed")
@@ -59,7 +60,11 @@ final class Rollout {
   func send(_ deliveries: [Delivery]) throws(CommandError) {
     try UnfinishedCommand.current(on: ownName).record(in: directory)
     for delivery in deliveries where !absent.contains(delivery.peer.name) {
-      do throws(CommandError) { try StandardOutput().write(lines: try deliver(delivery, isDryRun: false)) } catch {
+      do throws(CommandError) {
+        // `check` has already printed the note about these disks.
+        let lines = try deliver(delivery, isDryRun: false).filter { NonSharingDisk(line: $0) == nil }
+        try StandardOutput().write(lines: lines)
+      } catch {
         throw CommandError(error.status, "\(error.message)\ncorrect that, and run the same command again")
       }
     }

@@ -87,3 +87,52 @@ in_data_directories() { find "$CLUSTER"/data?/values -type f -name "$1" | wc -l;
   assert_equal '' "$(at 2 ls)"
   assert_equal 401 "$(answer 3 value1 --user "admin:$old")"
 }
+
+# note_on DISKS: the note about these disks, as a regular expression for all of standard error.
+note_on() { echo "^kvctl: note: uploads in parts are written twice on $1, whose [^"$'\n'"]*"$'\n'"XFS [^"$'\n'"]*\$"; }
+
+# bats test_tags=slow,needs:mkfs.xfs
+@test "init mentions once the disks that cannot share blocks, whatever their file system is called" {
+  local disk
+  require_xfs
+  for disk in "$CLUSTER"/mnt/node{1/disk1,1/disk2,2/disk1,3/disk1}; do
+    umount "$disk"
+    FILE_SYSTEM=xfs plug_in "$disk"
+  done
+  umount "$disk"
+  mkfs.xfs -q -f -m reflink=0 "$disk.img"
+  FILE_SYSTEM=xfs mount_image "$disk"
+  ends_with 0 at 1 init "${THREE[@]}" --ssh "${DISKS[@]}"
+  assert_matches "$(note_on "node2:$OWN_DISKS/disk2, node3:$OWN_DISKS/disk1 and node3:$OWN_DISKS/disk2")" "$stderr"
+  [[ $output != *blocks* ]]
+  ends_with 0 at 1 init "${THREE[@]}" --ssh "${DISKS[@]}"
+  assert_equal '' "$stderr"
+  eventually 60 has_clean_status 1
+}
+
+# bats test_tags=slow,needs:mkfs.xfs
+@test "disk add mentions a disk that cannot share blocks, and its advice converts the disk" {
+  local disks=$CLUSTER/mnt/node1 commands
+  require_xfs
+  unset OWN_DISKS
+  at 1 init node1=127.0.0.1 --disks "$disks/disk*"
+  echo kept | at 1 put value1
+  plug_in "$disks/disk3"
+  ends_with 0 at 1 disk add "$disks/disk3"
+  assert_matches "$(note_on "node1:$disks/disk3")" "$stderr"
+  [[ $output != *blocks* ]]
+  mapfile -t commands < <(grep -oE 'kvctl (disk [a-z]+|status --wait)|mkfs\.[a-z]+' <<<"$stderr")
+  # shellcheck disable=SC2086 # Each command has several words.
+  {
+    at 1 ${commands[0]#kvctl } "$disks/disk3"
+    at 1 ${commands[1]#kvctl }
+    eventually 60 umount --quiet "$disks/disk3"
+    ${commands[2]} -q -f "$disks/disk3.img"
+    FILE_SYSTEM=xfs mount_image "$disks/disk3"
+    ends_with 0 at 1 ${commands[3]#kvctl } "$disks/disk3"
+  }
+  assert_equal '' "$stderr"
+  at 1 status --wait
+  assert_equal '3 kept' "$(at 1 disk list | grep -cE '^node1/[0-9] +ok ') $(at 1 cat value1)"
+  eventually 60 has_clean_status 1
+}

@@ -2,7 +2,7 @@
 # The README's cluster on the loopback addresses: the files that `kvctl init --disks` writes, and two ext4 disks a host. Its
 # directories are those of hosts.bash, and host N's disks are mounted at $CLUSTER/mnt/nodeN/diskM. To be loaded after support.
 
-# The images are sparse.
+# With FILE_SYSTEM=xfs, the functions format and mount XFS instead. The images are sparse.
 readonly DISK_SIZE=16G
 
 # found_by_init N...: makes the cluster of these hosts in $CLUSTER, with the kvctl beside $KVNODE, and leaves it stopped and unmounted.
@@ -44,9 +44,10 @@ show_key() {
 
 # copy_founded: puts a copy of four such hosts into $CLUSTER.
 copy_founded() {
-  found_once founded-by-init found_by_init "${NODES[@]}"
+  local original=founded-by-init${FILE_SYSTEM:+-$FILE_SYSTEM}
+  found_once "$original" found_by_init "${NODES[@]}"
   mkdir -p "$CLUSTER"
-  cp -a "$ORIGINALS/founded-by-init/." "$CLUSTER"
+  cp -a "$ORIGINALS/$original/." "$CLUSTER"
   adapt_paths
   mount_disks
 }
@@ -63,7 +64,16 @@ format_disks() {
 # format_disk MOUNT-POINT: makes its image, which lies beside it.
 format_disk() {
   mkdir -p "$1"
-  mkfs.ext4 -q -m 0 -I 512 -N 200000 -J size=16 -O ^resize_inode -E lazy_journal_init "$1.img" "$DISK_SIZE" >/dev/null
+  if [[ ${FILE_SYSTEM-} == xfs ]]; then
+    mkfs.xfs -q -d "file,name=$1.img,size=$DISK_SIZE"
+  else
+    mkfs.ext4 -q -m 0 -I 512 -N 200000 -J size=16 -O ^resize_inode -E lazy_journal_init "$1.img" "$DISK_SIZE" >/dev/null
+  fi
+}
+
+require_xfs() {
+  command -v mkfs.xfs >/dev/null || skip 'mkfs.xfs is not installed'
+  grep -qw xfs /proc/filesystems || modinfo xfs &>/dev/null || skip 'the kernel has no XFS'
 }
 
 # plug_in MOUNT-POINT: mounts a new, empty disk there. A disk that was there before must have been unmounted.
@@ -74,7 +84,10 @@ plug_in() {
 }
 
 # mount_image MOUNT-POINT
-mount_image() { mount -t ext4 -o loop,noinit_itable "$1.img" "$1"; }
+mount_image() {
+  # Copies of an image have the same UUID, which XFS would refuse.
+  if [[ ${FILE_SYSTEM-} == xfs ]]; then mount -t xfs -o loop,nouuid "$1.img" "$1"; else mount -t ext4 -o loop,noinit_itable "$1.img" "$1"; fi
+}
 
 mount_disks() {
   local image
