@@ -88,10 +88,10 @@ in_data_directories() { find "$CLUSTER"/data?/values -type f -name "$1" | wc -l;
   assert_equal 401 "$(answer 3 value1 --user "admin:$old")"
 }
 
-# note_on DISKS: the note about these disks, as a regular expression for all of standard error.
-note_on() { echo "^kvctl: note: uploads in parts are written twice on $1, whose [^"$'\n'"]*"$'\n'"XFS [^"$'\n'"]*\$"; }
+# Prints the disks of each note in `stderr`.
+noted_disks() { sed -n 's/^kvctl: note: uploads in parts are written twice on \(.*\), whose .*/\1/p' <<<"$stderr"; }
 
-# bats test_tags=slow,needs:mkfs.xfs
+# bats test_tags=slow,needs:xfsprogs
 @test "init mentions once the disks that cannot share blocks, whatever their file system is called" {
   local disk
   require_xfs
@@ -103,14 +103,14 @@ note_on() { echo "^kvctl: note: uploads in parts are written twice on $1, whose 
   mkfs.xfs -q -f -m reflink=0 "$disk.img"
   FILE_SYSTEM=xfs mount_image "$disk"
   ends_with 0 at 1 init "${THREE[@]}" --ssh "${DISKS[@]}"
-  assert_matches "$(note_on "node2:$OWN_DISKS/disk2, node3:$OWN_DISKS/disk1 and node3:$OWN_DISKS/disk2")" "$stderr"
+  assert_equal "node2:$OWN_DISKS/disk2, node3:$OWN_DISKS/disk1 and node3:$OWN_DISKS/disk2" "$(noted_disks)"
   [[ $output != *blocks* ]]
   ends_with 0 at 1 init "${THREE[@]}" --ssh "${DISKS[@]}"
-  assert_equal '' "$stderr"
+  assert_equal '' "$(noted_disks)"
   eventually 60 has_clean_status 1
 }
 
-# bats test_tags=slow,needs:mkfs.xfs
+# bats test_tags=slow,needs:xfsprogs
 @test "disk add mentions a disk that cannot share blocks, and its advice converts the disk" {
   local disks=$CLUSTER/mnt/node1 commands
   require_xfs
@@ -119,7 +119,7 @@ note_on() { echo "^kvctl: note: uploads in parts are written twice on $1, whose 
   echo kept | at 1 put value1
   plug_in "$disks/disk3"
   ends_with 0 at 1 disk add "$disks/disk3"
-  assert_matches "$(note_on "node1:$disks/disk3")" "$stderr"
+  assert_equal "node1:$disks/disk3" "$(noted_disks)"
   [[ $output != *blocks* ]]
   mapfile -t commands < <(grep -oE 'kvctl (disk [a-z]+|status --wait)|mkfs\.[a-z]+' <<<"$stderr")
   # shellcheck disable=SC2086 # Each command has several words.

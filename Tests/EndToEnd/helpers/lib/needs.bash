@@ -14,8 +14,8 @@ readonly MACHINE_PACKAGES=(apt-utils gnupg lintian man-db mmdebstrap systemd-con
 # clients that Debian does not have.
 declare -rA PACKAGES_OF=(
   [chromium]='chromium chromium-driver python3-selenium' [duplicity]=duplicity [fish]=fish
-  [go]='golang-go golang-github-minio-minio-go-v7-dev' [mkfs.xfs]=xfsprogs [ncat]=ncat [restic]=restic [s3cmd]=s3cmd [s3fs]=s3fs
-  [skopeo]=skopeo [testssl]=testssl.sh [zsh]=zsh
+  [go]='golang-go golang-github-minio-minio-go-v7-dev' [ncat]=ncat [restic]=restic [s3cmd]=s3cmd [s3fs]=s3fs [skopeo]=skopeo
+  [testssl]=testssl.sh [xfsprogs]=xfsprogs [zsh]=zsh
 )
 declare -rA DAEMON_OF=([docker-registry]=docker-registry [prometheus]=prometheus [promtool]=prometheus [varnishd]=varnish)
 readonly FETCHED_CLIENTS=(awscli awscrt axe duckdb garage minio polars s5cmd seaweedfs tus-js-client)
