@@ -256,5 +256,32 @@ def resuming(node, path):
         page.until("no note", lambda: page.run("return localStorage.length") == 0)
 
 
+def forecasts():
+    """A PUT of 100 MB is abandoned only if its rest would take long, judged without the bytes that fill buffers."""
+    with Browser(NODE + "/#values") as page:
+        page.until("the page", lambda: page.all("#files"))
+
+        def abandons(*samples):
+            return page.run("""
+                const forecast = uploadForecast(100e6);
+                return arguments[0].map(([megabytes, seconds]) => forecast(megabytes * 1e6, seconds).abandons);""", samples)
+
+        assert abandons((20, 0.1), (22, 2), (23, 3)) == [False, False, True]
+        assert abandons((4, 1), (12, 3), (100, 25)) == [False, False, False]
+        assert abandons((60, 1), (61, 100)) == [False, False]
+
+
+def uploading(folder, *paths):
+    """Large files arrive one after the other, without a click."""
+    with Browser(folder) as page:
+        page.until("the page", lambda: page.all("#files"))
+        for count, path in enumerate(paths, 1):
+            page.all("#files")[0].send_keys(os.path.abspath(path))
+            while "%d of %d file" % (count, count) not in (shown := page.text("#uploads-sum")):
+                assert "not uploaded" not in shown, page.text("#upload-rows")
+                page.until("more of the file", lambda: page.text("#uploads-sum") != shown)
+        page.until("no note", lambda: page.run("return localStorage.length") == 0)
+
+
 if __name__ == "__main__":
     globals()[sys.argv[1]](*sys.argv[2:])
