@@ -37,6 +37,19 @@ import Testing
         """)
   }
 
+  @Test func countsOnlyValuesThatListingsShow() throws {
+    var disk = DiskStatus(number: 1, state: .ok, path: "/mnt/disk1", device: "", serialNumber: "")
+    (disk.values, disk.unlistedValues, disk.totalBytes) = (7, 3, 1 << 30)
+    var host = try status("node1")
+    (host.internalRecords, host.oldVersions, host.disks) = (2, 1, [disk])
+    let report = try report([.up(host)])
+    let screen = StatusScreen(report, columns: 200).text
+    #expect(screen.contains("node1     ok     4  "))
+    #expect(screen.contains("  disk 1  ok     4  "))
+    #expect(StatusText.table(report).contains("0.2.0    4  "))
+    #expect(StatusText.json(report).contains(#""values":7"#))
+  }
+
   @Test func showsTroubleFirstAndEqualThingsTogether() throws {
     let report = try report([
       .up(try status("node1", free: 5)), .down(reason: "node2 cannot be reached"), .up(try status("node3", free: 5)),

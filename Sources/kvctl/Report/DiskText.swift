@@ -26,7 +26,7 @@ enum DiskText {
   static func usageCells(_ disk: DiskStatus) -> [String] {
     guard disk.totalBytes > 0 else { return ["-", "-", "-"] }
     let percent = Int(min(max(Double(disk.freeBytes) / Double(disk.totalBytes), 0), 1) * 100)
-    return ["\(disk.values)", Quantity.bytes(disk.bytes), "\(Quantity.bytes(disk.freeBytes)) (\(percent) %)"]
+    return ["\(disk.listedValues)", Quantity.bytes(disk.bytes), "\(Quantity.bytes(disk.freeBytes)) (\(percent) %)"]
   }
 
   static func json(_ report: ClusterReport) -> String {

@@ -90,7 +90,7 @@ struct StatusScreen {
     }
     let share = status.totalBytes > 0 ? " (\(status.freeBytes * 100 / status.totalBytes) %)" : ""
     return [
-      entry.name, state, status.isCountingValues ? "counting" : "\(status.values)",
+      entry.name, state, status.isCountingValues ? "counting" : "\(status.listedValues)",
       status.isCountingValues ? "counting" : Quantity.bytes(status.bytes), Quantity.bytes(status.freeBytes) + share,
       Quantity.age(seconds: status.uptimeSeconds), address, status.version,
     ]
