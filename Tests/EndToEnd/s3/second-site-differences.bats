@@ -53,6 +53,15 @@ restart_follower() {
   start_follower "$1"
 }
 
+# Starts the other site, and a proxy for it on port 9002, which fails as the file `faults` says.
+run_unreliable_source() {
+  run_other_kvnode
+  touch faults
+  /usr/bin/python3 "$HELPERS/fakes/unreliable_store.py" 9002 "${SOURCE##*:}" 3>&- &
+  followers+=($!)
+  eventually 30 nc -z 127.0.0.5 9002
+}
+
 # has_value kvctl|other KEY TEXT
 has_value() { [[ $("$1" get "$2" 2>/dev/null) == "$3" ]]; }
 
@@ -341,11 +350,7 @@ with_clock() { CLOCK_FILE=$PWD/clock LD_PRELOAD=$PWD/clock.so "$@"; }
 # bats test_tags=slow
 @test "nothing is copied below a copied public rule while the source's policy cannot be read" {
   local bucket
-  run_other_kvnode
-  touch faults
-  /usr/bin/python3 "$HELPERS/fakes/unreliable_store.py" 9002 "${SOURCE##*:}" 3>&- &
-  followers+=($!)
-  eventually 30 nc -z 127.0.0.5 9002
+  run_unreliable_source
   for bucket in exposed private; do other bucket new "$bucket"; done
   other rule set exposed/ --public
   for bucket in exposed private; do FROM=http://127.0.0.5:9002 follow "$bucket/"; done
@@ -378,11 +383,7 @@ with_clock() { CLOCK_FILE=$PWD/clock LD_PRELOAD=$PWD/clock.so "$@"; }
 
 @test "a follower that can read the source's policy again closes the prefix before it copies, and leaves a canned ACL" {
   local bucket
-  run_other_kvnode
-  touch faults
-  /usr/bin/python3 "$HELPERS/fakes/unreliable_store.py" 9002 "${SOURCE##*:}" 3>&- &
-  followers+=($!)
-  eventually 30 nc -z 127.0.0.5 9002
+  run_unreliable_source
   for bucket in shut canned; do
     other bucket new "$bucket"
     other rule set "$bucket/" --public
