@@ -37,7 +37,7 @@ import Testing
         """)
   }
 
-  @Test func countsOnlyValuesThatListingsShow() throws {
+  @Test func countsOnlyListedValuesExceptForScripts() throws {
     var disk = DiskStatus(number: 1, state: .ok, path: "/mnt/disk1", device: "", serialNumber: "")
     (disk.values, disk.unlistedValues, disk.totalBytes) = (7, 3, 1 << 30)
     var host = try status("node1")
@@ -46,7 +46,7 @@ import Testing
     let screen = StatusScreen(report, columns: 200).text
     #expect(screen.contains("node1     ok     4  "))
     #expect(screen.contains("  disk 1  ok     4  "))
-    #expect(StatusText.table(report).contains("0.2.0    4  "))
+    #expect(StatusText.table(report).contains("0.2.0    7  "))
     #expect(StatusText.json(report).contains(#""values":7"#))
   }
 

@@ -18,15 +18,17 @@ enum DiskText {
   private static func row(_ disk: DiskStatus, of host: String) -> [String] {
     let tenths = disk.syncMicroseconds / 100
     let sync = disk.totalBytes > 0 ? "\(tenths / 10).\(tenths % 10) ms" : "-"
-    return [MemberName.of(host, disk: disk.number), disk.state.words] + usageCells(disk) + [sync, "\(disk.errorCount)"]
+    return [MemberName.of(host, disk: disk.number), disk.state.words] + usageCells(disk, valueCount: disk.values) + [
+      sync, "\(disk.errorCount)",
+    ]
       + [disk.path, disk.device, disk.serialNumber].map { $0.isEmpty ? "-" : $0 }
   }
 
   /// Returns the table cells for a disk's number of values, their size, and its free space.
-  static func usageCells(_ disk: DiskStatus) -> [String] {
+  static func usageCells(_ disk: DiskStatus, valueCount: Int) -> [String] {
     guard disk.totalBytes > 0 else { return ["-", "-", "-"] }
     let percent = Int(min(max(Double(disk.freeBytes) / Double(disk.totalBytes), 0), 1) * 100)
-    return ["\(disk.listedValues)", Quantity.bytes(disk.bytes), "\(Quantity.bytes(disk.freeBytes)) (\(percent) %)"]
+    return ["\(valueCount)", Quantity.bytes(disk.bytes), "\(Quantity.bytes(disk.freeBytes)) (\(percent) %)"]
   }
 
   static func json(_ report: ClusterReport) -> String {

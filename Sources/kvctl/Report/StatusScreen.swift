@@ -97,7 +97,9 @@ struct StatusScreen {
   }
 
   private static func row(_ disk: DiskStatus) -> [String] {
-    ["  disk \(disk.number)", disk.state.words] + DiskText.usageCells(disk) + ["", disk.path, ""]
+    ["  disk \(disk.number)", disk.state.words] + DiskText.usageCells(disk, valueCount: disk.listedValues) + [
+      "", disk.path, "",
+    ]
   }
 
   /// Wraps `text` between words, so that no line is longer than `width` unless a single word is.

@@ -78,7 +78,7 @@ enum StatusText {
         + [String](repeating: "-", count: header.count - 3)
     }
     return [
-      entry.name, address, "yes", status.version, status.isCountingValues ? "counting" : "\(status.listedValues)",
+      entry.name, address, "yes", status.version, status.isCountingValues ? "counting" : "\(status.values)",
       status.isCountingValues ? "counting" : Quantity.bytes(status.bytes),
       "\(Quantity.bytes(status.freeBytes)) of \(Quantity.bytes(status.totalBytes))",
       Quantity.age(seconds: status.uptimeSeconds), status.fingerprint, status.isHealthy ? "ok" : "not ok",
