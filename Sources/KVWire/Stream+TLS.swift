@@ -117,8 +117,8 @@ extension Stream {
 }
 
 extension TLSSession {
-  func sendNow(_ bytes: RawSpan) throws(StreamError) -> TransferResult {
-    do throws(TLSError) { return try send(bytes) } catch { throw StreamError(error) }
+  func sendNow(_ bytes: RawSpan, more: Bool = false) throws(StreamError) -> TransferResult {
+    do throws(TLSError) { return try send(bytes, more: more) } catch { throw StreamError(error) }
   }
 
   func sendNow(

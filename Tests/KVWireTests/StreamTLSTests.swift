@@ -154,7 +154,8 @@ import TestSupport
   }
 
   /// The socket takes less than one record at a time, so every batch leaves a rest.
-  @Test(arguments: [16_385, 32_768, 300_001]) func batchesOfRecordsPassASmallSocket(byteCount: Int) async throws {
+  @Test(arguments: [1, 5000, 16_385, 32_768, 300_001], [false, true])
+  func batchesOfRecordsPassASmallSocket(byteCount: Int, announcesMore: Bool) async throws {
     try await onExecutor {
       let pair = try await pair(try connecting(as: nil), try accepting())
       var near = pair.near.take()
@@ -163,7 +164,7 @@ import TestSupport
       let (sent, sender) = (Loopback.bytes(byteCount), Handoff(far))
       async let sending: Void = {
         let stream = sender.take()
-        for _ in 0..<8 { try await stream.send(sent) }
+        for index in 0..<8 { try await stream.send(sent, more: announcesMore && index < 7) }
         _ = await stream.sendCloseNotify(by: nil)
       }()
       var received: [UInt8] = []

@@ -41,9 +41,10 @@ struct TLSRecordBatch {
   }
 
   /// Sends as much as the socket accepts. The session cannot write again until the whole batch has been sent.
-  mutating func flush() throws(SystemError) {
+  mutating func flush(more: Bool) throws(SystemError) {
+    let flags = CInt(MSG_NOSIGNAL) | (more ? CInt(MSG_MORE) : 0)
     let result = try transferCall("send") {
-      unsent.withUnsafeBytes { send(SSL_get_fd(session), $0.baseAddress, $0.count, CInt(MSG_NOSIGNAL)) }
+      unsent.withUnsafeBytes { send(SSL_get_fd(session), $0.baseAddress, $0.count, flags) }
     }
     // Copy the remainder, so that a small slice does not retain the whole batch.
     if case .moved(let count) = result { unsent = Array(unsent.dropFirst(count))[...] }

@@ -21,6 +21,8 @@ package final class TLSSession: @unchecked Sendable {
   package let context: TLSContext
   /// The roles of the other side, fixed for the life of the connection. Access it only after the handshake.
   private lazy var trust = context.trust(in: session)
+  /// A host that the other side's node certificate names. It is remembered because every request of a peer is checked.
+  private var certifiedHost: PeerAddress.Host?
   /// Whether OpenSSL may have buffered input, so that the next read can succeed although the socket is not readable.
   package private(set) var mayHaveBufferedInput = true
   /// Whether the last read needs the socket to become writable, or the last write needs it to become readable. This
@@ -120,8 +122,12 @@ package final class TLSSession: @unchecked Sendable {
 
   /// Returns whether the other side presented a certificate that an authority for nodes issued for one of `hosts`.
   package func hasPeerCertificateFor(_ hosts: [PeerAddress.Host]) -> Bool {
-    guard let certificate = certificate(trustedAs: .peer) else { return false }
-    return hosts.contains { $0.isNamed(in: certificate) }
+    if let certifiedHost, hosts.contains(certifiedHost) { return true }
+    guard let certificate = certificate(trustedAs: .peer),
+      let host = hosts.first(where: { $0.isNamed(in: certificate) })
+    else { return false }
+    certifiedHost = host
+    return true
   }
 
   private func certificate(trustedAs trust: TLSTrust) -> OpaquePointer? {
@@ -172,13 +178,13 @@ package final class TLSSession: @unchecked Sendable {
   }
 
   /// Encrypts and sends as many bytes as the socket accepts. The next call must start with the bytes that were not
-  /// accepted.
-  package func send(_ bytes: RawSpan) throws(TLSError) -> TransferResult {
+  /// accepted. Set `more` if further bytes follow immediately.
+  package func send(_ bytes: RawSpan, more: Bool = false) throws(TLSError) -> TransferResult {
     // A write first finishes reading a partly received key update, which may also buffer the data behind it.
     prepareForIO()
     defer { if ccrypto_has_read(session, Self.socketReadBytesMax) == 1 { mayHaveBufferedInput = true } }
-    guard batch.isEmpty else { return try flushBatch() }
-    guard bytes.byteCount > TLSRecordBatch.recordBytes, !isSentByKernel else { return try encrypt(bytes) }
+    guard batch.isEmpty else { return try flushBatch(more: more) }
+    guard more || bytes.byteCount > TLSRecordBatch.recordBytes, !isSentByKernel else { return try encrypt(bytes) }
     let piece = bytes.extracting(first: batch.plainBytesMax)
     var outcome = Result<TransferResult, TLSError>.success(.wouldBlock)
     batch = TLSRecordBatch(of: session, plainBytes: piece.byteCount) {
@@ -186,15 +192,15 @@ package final class TLSSession: @unchecked Sendable {
     }
     let result = try outcome.get()
     if case .moved(let count) = result { unreportedBytes = count }
-    let flushed = try flushBatch()
+    let flushed = try flushBatch(more: more)
     return result == .end ? .end : flushed
   }
 
   /// The maximum number of bytes that the next `send` accepts.
   package var sendableBytes: Int { batch.isEmpty ? batch.plainBytesMax : 1 }
 
-  private func flushBatch() throws(TLSError) -> TransferResult {
-    do throws(SystemError) { try batch.flush() } catch {
+  private func flushBatch(more: Bool) throws(TLSError) -> TransferResult {
+    do throws(SystemError) { try batch.flush(more: more) } catch {
       (hasFailed, mayHaveBufferedInput) = (true, true)
       throw TLSError(error)
     }
