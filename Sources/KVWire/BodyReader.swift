@@ -172,10 +172,16 @@ package struct BodyReader: Sendable {
     switch try next(in: &stream) {
     case .complete: return 0
     case .wouldBlock: return nil
-    case .data(let bytesMax):
+    case .data(let dueBytes):
+      let bytesMax = min(dueBytes, limit)
       let result: TransferResult
       do throws(StreamError) {
-        result = try stream.consumeAvailable(bytesMax: min(bytesMax, limit), at: offset, to: consume)
+        // The search for a chunk's header has read ahead into its data.
+        if case .chunked = state, !stream.unread.isEmpty, stream.unread.count < min(bytesMax, ThreadBuffer.pieceBytes) {
+          result = try stream.consumeUnreadWithMore(bytesMax: bytesMax, at: offset, to: consume)
+        } else {
+          result = try stream.consumeAvailable(bytesMax: bytesMax, at: offset, to: consume)
+        }
       } catch {
         throw .stream(error)
       }

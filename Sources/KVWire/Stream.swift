@@ -94,6 +94,25 @@ import KVLinux
     }
   }
 
+  /// Passes all of `unread` to `consume`, together with the socket's next bytes, up to `bytesMax` bytes in all. A
+  /// consumer that writes to a file then makes one large write instead of a small and a large one.
+  ///
+  /// More than the unread bytes must be due, because they are lost if the socket reports an error.
+  mutating func consumeUnreadWithMore(
+    bytesMax: Int, at offset: Int, to consume: (RawSpan) -> Void
+  ) throws(StreamError) -> TransferResult {
+    let start = takeUnread(unread.count)
+    let result = try ThreadBuffer.withBytes(at: offset, after: start.count) { bytes throws(StreamError) in
+      try receive(into: &bytes, bytesMax: min(bytesMax, ThreadBuffer.pieceBytes) - start.count)
+    }
+    let count = if case .moved(let received) = result { start.count + received } else { start.count }
+    ThreadBuffer.withBytes(at: offset) { bytes in
+      _ = start.withBytes { bytes.copy($0) }
+      consume(bytes.bytes.extracting(first: count))
+    }
+    return .moved(count)
+  }
+
   private func receive(into bytes: inout MutableRawSpan, bytesMax: Int) throws(StreamError) -> TransferResult {
     if let session {
       do throws(TLSError) { return try session.receive(into: &bytes, bytesMax: bytesMax) } catch {
@@ -130,7 +149,7 @@ import KVLinux
   /// Sends as many bytes as the socket accepts, without waiting. Set `more` if further bytes follow immediately.
   package func sendNow(_ bytes: ArraySlice<UInt8>, more: Bool = false) throws(StreamError) -> TransferResult {
     if let userSpaceTLSSession {
-      return try bytes.withBytes { bytes throws(StreamError) in try userSpaceTLSSession.sendNow(bytes) }
+      return try bytes.withBytes { bytes throws(StreamError) in try userSpaceTLSSession.sendNow(bytes, more: more) }
     }
     do throws(SystemError) {
       return try bytes.withBytes { bytes throws(SystemError) in try socket.send(bytes, more: more) }

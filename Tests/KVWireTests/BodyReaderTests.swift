@@ -94,6 +94,22 @@ import TestSupport
     }
   }
 
+  @Test func bytesThatWereReadAheadArePassedOnWithTheRestOfTheirChunk() async throws {
+    try await Wire.test {
+      let wire = try await WirePair(try ListeningPort())
+      let near = wire.near
+      var far = wire.far.stream
+      try await near.send(Array("6\r\nabc".utf8))
+      #expect(try await far.fill(bytesMax: 100))
+      try await near.send(Array("def\r\n0\r\n\r\n".utf8))
+      try await far.wait(.readable)
+      var (reader, piece) = (BodyReader(.chunked), [UInt8]())
+      let count = try reader.consumeAvailable(from: &far, at: 4095) { piece.append(copying: $0) }
+      #expect(count == 6)
+      #expect(piece == Array("abcdef".utf8))
+    }
+  }
+
   @Test(arguments: ["none", "length", "untilEnd", "chunked"])
   func readsTheBodyAndNotAByteMore(kind: String) async throws {
     try await Wire.test {
