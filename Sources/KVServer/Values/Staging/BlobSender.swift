@@ -63,7 +63,7 @@ final class BlobSender: Sendable {
     return false
   }
 
-  private func attempt(_ transfer: BlobTransfer, isFirst: Bool) async throws(ExchangeError) {
+  nonisolated(nonsending) private func attempt(_ transfer: BlobTransfer, isFirst: Bool) async throws(ExchangeError) {
     let canFollow = transfer.push.peers.supportsLongTransfers(peer)
     let request = transfer.stagingRequest(isChained: canFollow)
     var link = transfer.push.link(to: peer, request)
@@ -72,9 +72,9 @@ final class BlobSender: Sendable {
     // The owner may read slowly, and a closed TCP window also counts toward the acknowledgement timeout.
     connection.useIdleTimeout()
     guard transfer.join(index, canFollow: canFollow) else { throw Self.dropped }
+    var held = HeldFraming(canFollow: canFollow)
     do throws(ExchangeError) {
-      if canFollow { try await send(ChainCommand.report.chunk[...], connection, transfer) }
-      while try await !carryOutStep(canFollow: canFollow, &connection, link, transfer) {}
+      while try await !carryOutStep(&held, &connection, link, transfer) {}
     } catch {
       // An owner that closes the connection early may have sent its reason first.
       if case .broken = error { _ = try await receiveResponse(request, &connection, link, transfer) }
@@ -83,7 +83,7 @@ final class BlobSender: Sendable {
     try await confirm(request, connection, link, transfer)
   }
 
-  private func offer(_ request: ValueRequest, over link: PeerLink, _ transfer: BlobTransfer)
+  nonisolated(nonsending) private func offer(_ request: ValueRequest, over link: PeerLink, _ transfer: BlobTransfer)
     async throws(ExchangeError) -> PeerConnection
   {
     let began = Instant.now
@@ -100,37 +100,35 @@ final class BlobSender: Sendable {
 
   private static let dropped = ExchangeError.broken(reason: "the owner has been dropped from the upload")
 
-  /// Carries out the next step. Returns true once the body has ended. Only an owner that `canFollow` takes commands.
-  private func carryOutStep(
-    canFollow: Bool, _ connection: inout PeerConnection, _ link: PeerLink, _ transfer: BlobTransfer
-  )
-    async throws(ExchangeError) -> Bool
-  {
-    let request = transfer.request
-    guard try await receiveResponse(request, &connection, link, transfer) == nil else { throw Self.dropped }
+  /// Carries out the next step. Returns true once the body has ended.
+  nonisolated(nonsending) private func carryOutStep(
+    _ held: inout HeldFraming, _ connection: inout PeerConnection, _ link: PeerLink, _ transfer: BlobTransfer
+  ) async throws(ExchangeError) -> Bool {
+    if !held.hasCommand, try await receiveResponse(transfer.request, &connection, link, transfer) != nil {
+      throw Self.dropped
+    }
     let waker = arm()
     switch transfer.nextStep(for: index) {
     case .stop: throw Self.dropped
-    case .command(let command): if canFollow { try await send(command.chunk[...], connection, transfer) }
+    case .command(let command): held.add(command)
     case .bytes(let bytes):
-      // Each chunk's end follows its bytes at once, so that the body can end or pause after any piece.
-      try await send(ChunkHead.encoded(byteCount: bytes.count)[...], more: true, connection, transfer)
-      try await send(bytes, more: true, connection, transfer)
-      try await send(ChunkHead.chunkEnd[...], connection, transfer)
+      try await send(held.beginChunk(byteCount: bytes.count), more: true, connection, transfer)
+      try await send(bytes, connection, transfer)
       meter.recordTransfer(bytes.count)
       transfer.advance { $0.recordSent(bytes.count, to: index, at: .now) }
       await IOExecutor.pause()
     case .finish(let command, let trailers):
-      if canFollow, let command { try await send(command.chunk[...], connection, transfer) }
-      try await send(ChunkHead.lastChunk(with: trailers)[...], connection, transfer)
+      if let command { held.add(command) }
+      try await send(held.take() + ChunkHead.lastChunk(with: trailers), connection, transfer)
       return true
+    case .wait where held.hasCommand: try await send(held.take(), connection, transfer)
     case .wait: try await wait(.readable, on: connection, until: .after(link.limits.idleTimeout), by: waker)
     }
     return false
   }
 
   /// Sends all the bytes, unless the owner is dropped meanwhile or takes nothing for the idle timeout.
-  private func send(
+  nonisolated(nonsending) private func send(
     _ bytes: ArraySlice<UInt8>, more: Bool = false, _ connection: borrowing PeerConnection, _ transfer: BlobTransfer
   ) async throws(ExchangeError) {
     var (rest, deadline) = (bytes, Instant.after(connection.stream.idleTimeout))
@@ -151,7 +149,7 @@ final class BlobSender: Sendable {
   }
 
   /// Waits until the connection is ready, the deadline has passed or the sender is woken.
-  private func wait(
+  nonisolated(nonsending) private func wait(
     _ readiness: Stream.Readiness, on connection: borrowing PeerConnection, until deadline: Instant,
     by waker: Interrupter
   ) async throws(ExchangeError) {
@@ -166,7 +164,7 @@ final class BlobSender: Sendable {
 
   /// Reads the responses that have arrived, and records the progress that they report. Returns the final response if
   /// it has arrived, and throws if that is a refusal.
-  private func receiveResponse(
+  nonisolated(nonsending) private func receiveResponse(
     _ request: ValueRequest, _ connection: inout PeerConnection, _ link: PeerLink, _ transfer: BlobTransfer
   ) async throws(ExchangeError) -> Response? {
     while connection.stream.hasPendingInput {
@@ -186,7 +184,7 @@ final class BlobSender: Sendable {
 
   /// Waits until the owner confirms that it has staged the bytes that the client sent. Once the transfer has ended, the
   /// owner gets only a little more time.
-  private func confirm(
+  nonisolated(nonsending) private func confirm(
     _ request: ValueRequest, _ connection: consuming PeerConnection, _ link: PeerLink, _ transfer: BlobTransfer
   ) async throws(ExchangeError) {
     var connection = connection

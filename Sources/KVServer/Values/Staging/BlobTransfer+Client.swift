@@ -94,7 +94,9 @@ extension BlobTransfer {
     return (byteCount, value, fields)
   }
 
-  private func nextPiece(of body: inout RequestBody, bytesMax: Int) async throws(ExchangeError) -> [UInt8] {
+  nonisolated(nonsending) private func nextPiece(of body: inout RequestBody, bytesMax: Int) async throws(ExchangeError)
+    -> [UInt8]
+  {
     do throws(ExchangeError) {
       return try await body.receivePiece(about: request, bytesMax: bytesMax, by: clientInterrupter)
     } catch {
@@ -113,7 +115,7 @@ extension BlobTransfer {
   }
 
   /// Waits until the window has space. An owner that delays the others meanwhile is charged with that time.
-  private func awaitSpace() async throws(ExchangeError) {
+  nonisolated(nonsending) private func awaitSpace() async throws(ExchangeError) {
     while !read(\.hasSpace) {
       try checkNotFailed()
       let (waitBegan, laggard) = (Instant.now, read(\.laggard))
@@ -158,7 +160,7 @@ extension BlobTransfer {
   }
 
   /// Gives the voters in these phases extra time, in proportion to the time that the others have taken.
-  private func awaitStragglers(in phases: [UploadState.Phase], atMost timeout: Duration) async {
+  nonisolated(nonsending) private func awaitStragglers(in phases: [UploadState.Phase], atMost timeout: Duration) async {
     let enoughAt = Instant.now
     func stragglers() -> [BlobSender] {
       shared.withLock { zip($0.senders, $0.upload.receivers).filter { $1.member != nil && phases.contains($1.phase) } }
