@@ -1,4 +1,6 @@
+import KVCore
 import KVLinux
+import Synchronization
 import Testing
 import TestSupport
 
@@ -9,6 +11,24 @@ import TestSupport
     let backgroundTasks = BackgroundTasks(on: [Wire.executor]) { 3000 }
     let submittedCount = (0..<5000).count { _ in backgroundTasks.submit(about: nil) {} }
     #expect(submittedCount == 1024 + 3000)
+  }
+
+  @Test func stoppingCancelsAndAwaitsTheJobsAndRefusesFurtherOnes() async {
+    let (backgroundTasks, started) = (BackgroundTasks(on: [Wire.executor]), Mailbox<Bool>())
+    let wakeup = Mutex<IOExecutor.Wakeup?>(nil)
+    let isQueued = backgroundTasks.spawn {
+      started.put(true)
+      let end = await IOExecutor.current.wait(until: nil)
+      wakeup.withLock { $0 = end }
+    }
+    #expect(isQueued)
+    let work = Task { await backgroundTasks.run() }
+    await withTaskExecutorPreference(Wire.executor) { _ = await started.next(until: .after(.seconds(3600))) }
+    work.cancel()
+    await work.value
+    #expect(wakeup.withLock { $0 } == .cancelled)
+    let isAccepted = backgroundTasks.spawn {}
+    #expect(!isAccepted)
   }
 
   @Test func anAnswerThatHangsHoldsUpNoOther() async {

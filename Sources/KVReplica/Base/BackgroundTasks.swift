@@ -15,39 +15,37 @@ package final class BackgroundTasks: Sendable {
   /// to other nodes.
   private static let countMax = 1024
 
-  /// The job queue of one executor.
-  private struct JobQueue: Sendable {
-    let threads: IOExecutor
-    let backgroundTasks: AsyncStream<Job>
-    let entry: AsyncStream<Job>.Continuation
-
-    init(_ threads: IOExecutor) {
-      self.threads = threads
-      (backgroundTasks, entry) = AsyncStream.makeStream()
-    }
-
-    func run() async {
-      await withDiscardingTaskGroup { group in
-        for await errand in backgroundTasks { group.addTask(executorPreference: threads) { await errand() } }
-      }
-    }
+  private enum Phase {
+    /// `run` has not been called yet, so jobs are queued.
+    case waiting
+    case running
+    case stopped
   }
 
-  private let jobQueues: [JobQueue]
+  private struct State {
+    var phase = Phase.waiting
+    var queued: [(job: Job, executor: IOExecutor)] = []
+    var tasks: [Int: Task<Void, Never>] = [:]
+    var lastTaskID = 0
+  }
+
+  private let executors: [IOExecutor]
+  private let state = Mutex(State())
   private let counts = Mutex<[Member?: Int]>([:])
   private let uploadJobsMax: @Sendable () -> Int
 
-  /// Creates a queue for each executor. The first executor also runs the jobs that are submitted from any other thread.
+  /// Creates an object that runs jobs on `threads`. The first executor also runs the jobs that are submitted from any
+  /// other thread.
   ///
   /// `uploadJobsMax` returns how many further jobs without a member are allowed. The completion of an upload submits one
   /// for each owner, and all clients may complete theirs at once.
   package init(on threads: [IOExecutor], uploadJobsMax: @escaping @Sendable () -> Int = { 0 }) {
-    (jobQueues, self.uploadJobsMax) = (threads.map { JobQueue($0) }, uploadJobsMax)
+    (executors, self.uploadJobsMax) = (threads, uploadJobsMax)
   }
 
   /// Starts a job that counts towards the limit of `member`. Returns false if that limit is reached or the node is
   /// stopping.
-  package func submit(about member: Member?, _ errand: @escaping Job) -> Bool {
+  package func submit(about member: Member?, _ job: @escaping Job) -> Bool {
     let hasRoom = counts.withLock { counts in
       let count = counts[member, default: 0]
       guard count < Self.countMax || member == nil && count < Self.countMax + uploadJobsMax() else { return false }
@@ -56,7 +54,7 @@ package final class BackgroundTasks: Sendable {
     }
     guard hasRoom else { return false }
     let counted: Job = {
-      await errand()
+      await job()
       self.end(about: member)
     }
     if spawn(counted) { return true }
@@ -65,9 +63,26 @@ package final class BackgroundTasks: Sendable {
   }
 
   /// Starts a job for a caller that limits the number of its jobs itself. Returns false if the node is stopping.
-  package func spawn(_ errand: @escaping Job) -> Bool {
-    let line = jobQueues.first { $0.threads.isCurrent } ?? jobQueues[0]
-    return if case .enqueued = line.entry.yield(errand) { true } else { false }
+  package func spawn(_ job: @escaping Job) -> Bool {
+    let executor = executors.first(where: \.isCurrent) ?? executors[0]
+    return state.withLock { state in
+      switch state.phase {
+      case .waiting: state.queued.append((job, executor))
+      case .running: start(job, on: executor, &state)
+      case .stopped: return false
+      }
+      return true
+    }
+  }
+
+  /// Starts a job as a task of its own, which `run` cancels and awaits. Only a task group's owner can add to the group,
+  /// so a child task would cost a switch to that owner first.
+  private func start(_ job: @escaping Job, on executor: IOExecutor, _ state: inout State) {
+    state.lastTaskID += 1
+    state.tasks[state.lastTaskID] = Task.detached(executorPreference: executor) { [id = state.lastTaskID] in
+      await job()
+      _ = self.state.withLock { $0.tasks.removeValue(forKey: id) }
+    }
   }
 
   /// Fills in the nil elements of `answers` by running `find` concurrently for their indices. An element that is not
@@ -95,10 +110,18 @@ package final class BackgroundTasks: Sendable {
     }
   }
 
-  /// Runs the submitted jobs until the task is cancelled.
+  /// Runs the submitted jobs until the task is cancelled. Then cancels them, and returns when all have ended.
   package func run() async {
-    await withDiscardingTaskGroup { group in
-      for line in jobQueues { group.addTask(executorPreference: line.threads) { await line.run() } }
+    state.withLock { state in
+      state.phase = .running
+      for (job, executor) in exchange(&state.queued, with: []) { start(job, on: executor, &state) }
     }
+    _ = await executors[0].wait(until: nil)
+    let tasks = state.withLock { state in
+      state.phase = .stopped
+      return state.tasks.sorted { $0.key < $1.key }.map(\.value)
+    }
+    for task in tasks { task.cancel() }
+    for task in tasks { await task.value }
   }
 }

@@ -38,11 +38,9 @@ package final class Mailbox<Message: Sendable>: Sendable {
   /// Returns the next message, waiting for one until the deadline.
   package nonisolated(nonsending) func next(until deadline: Instant) async -> WaitResult {
     while true {
-      let waiter = Interrupter()
-      let message = state.withLock { state in
-        let message = state.messages.isEmpty ? nil : state.messages.removeFirst()
-        state.waiter = message == nil ? waiter : nil
-        return message
+      let (message, waiter) = state.withLock { state in
+        state.waiter = state.messages.isEmpty ? Interrupter() : nil
+        return (state.messages.isEmpty ? nil : state.messages.remove(at: 0), state.waiter)
       }
       if let message { return .message(message) }
       switch await IOExecutor.current.wait(until: deadline, by: waiter) {
