@@ -99,11 +99,6 @@ func refusalOfAddress(
   return Failure(.forbidden, "\(subject()): \(address) is not allowed (\(setting)=)", code: isPeer ? .peerDenied : nil)
 }
 
-extension Client {
-  /// Whether the client is on the same host as this node.
-  var isOnOwnHost: Bool { ipAddress.map { $0.isLoopback || $0 == localAddress } ?? false }
-}
-
 extension Failure {
   static func notEncrypted(_ subject: String) -> Failure {
     Failure(.forbidden, "\(subject): the connection must be encrypted (Required= in [TLS])", code: .encryptionRequired)

@@ -72,6 +72,8 @@ struct Client: ~Copyable {
   var body: RequestBody
   private var connectionState = ConnectionState()
   private let peer: SocketAddress?
+  /// Whether the client runs on this host: its address is a loopback address, or equals the connection's local address.
+  let isOnOwnHost: Bool
   private var permit: ConnectionPermit
   /// The cluster snapshot from when the connection was accepted.
   private let cluster: Cluster
@@ -86,7 +88,9 @@ struct Client: ~Copyable {
   private var s3: S3Arrival?
 
   init(_ stream: consuming Stream, _ place: consuming ConnectionPermit, _ current: CurrentCluster) {
-    peer = stream.peer
+    let peer = stream.peer
+    let local = peer?.address?.isLoopback == false ? stream.local?.address : peer?.address
+    (self.peer, isOnOwnHost) = (peer, local != nil && local == peer?.address)
     body = RequestBody(stream)
     self.permit = place
     (self.current, cluster) = (current, current.value)
@@ -99,9 +103,6 @@ struct Client: ~Copyable {
 
   /// The remote address without the port, if it is known.
   var ipAddress: IPAddress? { peer?.address }
-
-  /// The local address without the port. If it equals the remote address, the client is on this host.
-  var localAddress: IPAddress? { body.stream.local?.address }
 
   /// Whether another request may follow.
   var isOpen: Bool { connectionState.isOpen }
