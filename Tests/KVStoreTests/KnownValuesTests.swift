@@ -57,6 +57,17 @@ import Testing
     #expect(cachedBytes == nil)
   }
 
+  @Test func aHeadIsCachedOnlyForItsBlobAndUntilTheKeyChanges() async throws {
+    try await fixture.put(key, [1, 2])
+    let blob = try #require(try await store.records.acceptedValue(key)).registerValue.blob
+    #expect(store.files.cachedHead(of: key, chosen: blob) == nil)
+    #expect(try fixture.get(key) == [1, 2])
+    #expect(store.files.cachedHead(of: key, chosen: blob)?.byteCount == 2)
+    #expect(store.files.cachedHead(of: key, chosen: BlobID(member: blob.member, counter: blob.counter + 1)) == nil)
+    try await fixture.put(key, [3])
+    #expect(store.files.cachedHead(of: key, chosen: blob) == nil)
+  }
+
   @Test func whatWasReadBesideAChangeIsNotKept() async throws {
     try await fixture.put(key, [1])
     let records = ValueFileCache(openCountMax: 1)

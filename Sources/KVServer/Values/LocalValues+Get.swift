@@ -45,6 +45,11 @@ extension LocalValues {
     _ request: ValueRequest, with claim: CopyRequirement
   ) async throws(ExchangeError) -> Answer? {
     if let answer = try answerFromOpenFile(request, claim) { return answer }
+    if request.operation == .head, case .copy(let blob?) = claim,
+      let head = store.files.cachedHead(of: request.key, chosen: blob)
+    {
+      return Answer(try Self.response(to: request, blob, head, claim).0)
+    }
     let openedAtNanoseconds = Instant.wallNanoseconds
     guard let opened = store.files.openCached(request.key) else {
       return try await answerFromDisk(nil, to: request, claim)
@@ -72,7 +77,7 @@ extension LocalValues {
     to request: ValueRequest, _ value: borrowing StoredValue, _ prepared: PreparedValue?, _ claim: CopyRequirement
   ) throws(ExchangeError) -> Answer? {
     guard claim.admits(value) else { return nil }
-    let (response, offsets) = try response(to: request, value, prepared?.head ?? value.head, claim)
+    let (response, offsets) = try response(to: request, value.attribute?.blob, prepared?.head ?? value.head, claim)
     guard let offsets else { return Answer(response) }
     guard offsets.count <= cachedBytesMax,
       let bytes = prepared?.bytes(offsets) ?? value.cachedBytes(offsets)
@@ -108,7 +113,7 @@ extension LocalValues {
   func answer(
     _ value: consuming StoredValue, to request: ValueRequest, _ claim: CopyRequirement = .own
   ) throws(ExchangeError) -> Answer {
-    let (response, offsets) = try Self.response(to: request, value, value.head, claim)
+    let (response, offsets) = try Self.response(to: request, value.attribute?.blob, value.head, claim)
     guard let offsets else { return Answer(response) }
     guard offsets.count <= Self.cachedBytesMax else { return Answer(response, .file(Handoff(value), offsets)) }
     let bytes = try mappingStoreErrors(request) { () throws(StoreError) in
@@ -121,12 +126,12 @@ extension LocalValues {
   /// relays a copy needs it to fetch the rest from another owner, and a node that requested the head can make a write
   /// conditional on it.
   private static func response(
-    to request: ValueRequest, _ value: borrowing StoredValue, _ head: ValueHead, _ claim: CopyRequirement
+    to request: ValueRequest, _ blob: BlobID?, _ head: ValueHead, _ claim: CopyRequirement
   ) throws(ExchangeError) -> (Response, Range<Int>?) {
     var head = head
     var namesVersion = request.operation == .head
     if case .copy = claim { (head.consistency, namesVersion) = (claim.consistency, true) }
-    if namesVersion, request.isFromNode { head.blob = value.attribute?.blob }
+    if namesVersion, request.isFromNode { head.blob = blob }
     return try ReadOutcome.answer(to: request, head)
   }
 }

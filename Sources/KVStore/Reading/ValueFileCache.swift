@@ -71,6 +71,11 @@ final class ValueFileCache: Sendable {
     return record?.status == status ? record : nil
   }
 
+  /// Returns the head in a key's record if it describes this blob, without checking that the file is unchanged.
+  func head(of key: Key, _ blob: BlobID) -> ValueHead? {
+    state.withLock { $0.records.find(key) }.flatMap { $0.attribute?.blob == blob ? $0.head : nil }
+  }
+
   /// Returns a key's current change stamp. Call this before opening the file from which a record is made.
   func changeStamp(of key: Key) -> ChangeStamp {
     let bucket = Self.bucket(of: key)

@@ -72,6 +72,13 @@ extension ValueFiles {
     return StoredValue(file, record, of: key)
   }
 
+  /// Returns the durable head of a blob that the key's owners have just agreed on, if it is cached. The file is not
+  /// looked up again, because this disk's vote has done that. Nil does not mean that there is no value.
+  package func cachedHead(of key: Key, chosen blob: BlobID) -> ValueHead? {
+    guard let head = valueFileCache.head(of: key, blob), !pendingSyncs.contains(key) else { return nil }
+    return head
+  }
+
   /// Returns a small value that `keepOpen` has kept open, if it is unchanged. Nil does not mean that there is no value.
   package func cachedOpenValue(_ key: Key) -> OpenValue? { valueFileCache.openValue(of: key) }
 
