@@ -261,7 +261,11 @@ int clinux_processor_count(void) {
 
 void clinux_trim_heap(void) { malloc_trim(0); }
 
-void clinux_limit_heaps(int count) { mallopt(M_ARENA_MAX, count); }
+void clinux_configure_heaps(int count, int retained_bytes, int mapped_bytes_min) {
+  mallopt(M_ARENA_MAX, count);
+  mallopt(M_TRIM_THRESHOLD, retained_bytes);
+  mallopt(M_MMAP_THRESHOLD, mapped_bytes_min);
+}
 
 long clinux_send_room(int socket) {
   uint32_t info[SK_MEMINFO_VARS] = {0};

@@ -28,7 +28,7 @@ enum Kvnode {
       ConfigurationCheck(load(files, asForReload: true).configuration).run(isQuiet: options.isQuiet)
     case .listDisks: listDisks(files)
     case .run:
-      Process.limitHeaps()
+      Process.configureHeaps()
       run(load(files, asForReload: false), files, stateDirectory: options.stateDirectory)
     }
     Process.exit(0)

@@ -101,8 +101,8 @@ bool clinux_bus_flag_is_raised(const struct CLinuxBusFlag *flag);
 // malloc_trim(3).
 void clinux_trim_heap(void);
 
-// M_ARENA_MAX of mallopt(3).
-void clinux_limit_heaps(int count);
+// Sets M_ARENA_MAX, M_TRIM_THRESHOLD and M_MMAP_THRESHOLD of mallopt(3).
+void clinux_configure_heaps(int count, int retained_bytes, int mapped_bytes_min);
 
 // Flushes standard output and calls _exit(2). A build with the address sanitizer first checks for leaks, as its exit handler would.
 _Noreturn void clinux_exit(int status);

@@ -1,4 +1,5 @@
 import CLinux
+import KVCore
 
 /// The threads of one disk on a host with several disks. They differ from other threads in two ways:
 ///
@@ -25,7 +26,13 @@ extension Process {
   /// Returns free heap pages to the kernel, including those between live allocations.
   package static func trimHeap() { clinux_trim_heap() }
 
-  /// Limits malloc to one arena per processor instead of eight, because each arena retains its freed memory. Call it
-  /// before starting threads.
-  package static func limitHeaps() { clinux_limit_heaps(CInt(max(2, processorCount))) }
+  /// Configures malloc for a node. Call it before starting threads.
+  ///
+  /// - There is one arena per processor instead of eight, because each arena retains its freed memory.
+  /// - An arena retains enough for an upload's window. Otherwise each upload would fault in the same pages again.
+  /// - A `ThreadBuffer` is still mapped separately, so that freeing it returns its pages.
+  package static func configureHeaps() {
+    clinux_configure_heaps(
+      CInt(max(2, processorCount)), CInt(2 * Geometry.uploadWindowBytes), CInt(ThreadBuffer.byteCount))
+  }
 }

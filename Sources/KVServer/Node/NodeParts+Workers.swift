@@ -78,6 +78,7 @@ extension NodeParts {
       (executors.externalCalls, certificate),
       (network, IdleConnections(pool: peers.pool, pace: pace)),
       (network, IdleConnections(pool: peers.local.pool, pace: pace)),
+      (network, HeapTrimmer()),
       (network, PeerProbe(peers: peers, current: current, network: network)),
       (network, RecentMetricsWorker(history: history, metrics: metrics)),
       (

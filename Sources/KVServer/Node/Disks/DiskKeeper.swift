@@ -27,8 +27,6 @@ struct DiskKeeper: Worker {
     var canBeAdded = false
   }
 
-  /// The interval at which the heap is trimmed, because the threads of many disks leave much freed memory behind.
-  private static let trimPause = Duration.seconds(30)
   static let retryPause = Geometry.period(seconds: 60)
 
   let host: NodeParts
@@ -48,7 +46,6 @@ struct DiskKeeper: Worker {
   var errorsSince: [Int: Instant] = [:]
   /// The unused file systems, by device.
   var unusedFileSystems: [String: UnusedFileSystem] = [:]
-  private var nextTrim = Instant.now
   private var repeatedError = ErrorLogThrottle()
 
   init(host: NodeParts, _ info: NodeInfo, _ system: DiskSystem, _ disks: DiskSet) throws {
@@ -101,10 +98,6 @@ struct DiskKeeper: Worker {
     }
     await settle()
     if isReloaded { members.exchangeLocalState() }
-    if !runs.isEmpty, Instant.now >= nextTrim {
-      Process.trimHeap()
-      nextTrim = .after(Self.trimPause)
-    }
     for (order, reply) in requests {
       let result = await Result(of: { () async throws(Failure) in try await execute(order) })
       await settle()
