@@ -1,4 +1,4 @@
 /// The version number of this release. packaging/debian/rules refuses to build a package with a different number.
 package enum Version {
-  package static let current = "0.15.0"
+  package static let current = "0.16.0"
 }
