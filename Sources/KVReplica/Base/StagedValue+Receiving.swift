@@ -24,7 +24,7 @@ extension StagedValue {
 
 extension BodyReader {
   /// Waits until more of a body has arrived.
-  package mutating func wait(
+  nonisolated(nonsending) package mutating func wait(
     in stream: inout Stream, about subject: @autoclosure () -> String, within timeout: Duration? = nil,
     by interrupter: Interrupter? = nil
   ) async throws(ExchangeError) {

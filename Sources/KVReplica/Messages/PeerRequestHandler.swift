@@ -61,7 +61,9 @@ package final class PeerRequestHandler: LocalMember {
 
   /// Handles a message about the settings, and returns nil for any other message. Refuses a sender that is not in this
   /// cluster: a standalone host may have its own settings, which must not spread.
-  private func answerAboutSettings(_ request: PeerRequest, to mark: RelayMark, _ cluster: Cluster)
+  nonisolated(nonsending) private func answerAboutSettings(
+    _ request: PeerRequest, to mark: RelayMark, _ cluster: Cluster
+  )
     async throws(ExchangeError) -> PeerResponse?
   {
     guard request.isAboutSettings else { return nil }

@@ -94,7 +94,8 @@ extension PeerClient {
   }
 
   /// Requests the votes of several disks of one host in one message. Returns nil if the host does not respond.
-  func votes(on requests: [BatchedDiskRequest], at host: Peer, _ cluster: Cluster) async -> [BatchedDiskResponse.Vote]?
+  nonisolated(nonsending) func votes(on requests: [BatchedDiskRequest], at host: Peer, _ cluster: Cluster) async
+    -> [BatchedDiskResponse.Vote]?
   {
     let began = Instant.now
     let reply = await reply(to: .disks(requests), of: host, cluster)
@@ -128,7 +129,8 @@ extension PeerClient {
   }
 
   /// Requests a batch of votes from one disk. The batch must contain either only reads or no reads.
-  private func votes(on votes: [BatchedDiskRequest.Vote], ofOne disk: Peer, _ cluster: Cluster) async
+  nonisolated(nonsending) private func votes(on votes: [BatchedDiskRequest.Vote], ofOne disk: Peer, _ cluster: Cluster)
+    async
     -> [BatchedDiskResponse.Vote]?
   {
     if votes.count == 1 { return [BatchedDiskResponse.Vote(await ask(votes[0].unbatched, of: disk, cluster))] }

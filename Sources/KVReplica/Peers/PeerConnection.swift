@@ -79,7 +79,7 @@ package struct PeerConnection: ~Copyable, Sendable {
 
   /// Converts a response head, and the body of an error, into a `Response`. The bytes of a value are left for the
   /// caller to read.
-  package mutating func response(
+  nonisolated(nonsending) package mutating func response(
     _ head: HTTPResponseHead, to request: ValueRequest, _ owner: Peer
   ) async throws(PeerError) -> Response {
     let response: Response?

@@ -67,7 +67,9 @@ package struct PeerLink: Sendable {
   }
 
   /// Reads the head of the response to a value that was sent.
-  package func receiveHead(_ connection: inout PeerConnection) async throws(ExchangeError) -> HTTPResponseHead {
+  nonisolated(nonsending) package func receiveHead(_ connection: inout PeerConnection) async throws(ExchangeError)
+    -> HTTPResponseHead
+  {
     do throws(PeerError) { return try await connection.receiveHead() } catch { throw recordFailure(error) }
   }
 
@@ -86,7 +88,7 @@ package struct PeerLink: Sendable {
   }
 
   /// Returns the owner's response. A success before the whole value was sent is treated as a protocol error.
-  package func response(
+  nonisolated(nonsending) package func response(
     _ answer: HTTPResponseHead, to request: ValueRequest, isAllSent: Bool, _ connection: inout PeerConnection
   ) async throws(ExchangeError) -> Response {
     do throws(PeerError) {

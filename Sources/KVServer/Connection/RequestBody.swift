@@ -126,7 +126,7 @@ struct RequestBody: ~Copyable {
   }
 
   /// Waits for the next piece of a value, by default for at most the idle timeout. The last piece may be empty.
-  mutating func receivePiece(
+  nonisolated(nonsending) mutating func receivePiece(
     about request: ValueRequest, bytesMax: Int = .max, within timeout: Duration? = nil,
     by interrupter: Interrupter? = nil
   ) async throws(ExchangeError) -> [UInt8] {

@@ -34,7 +34,9 @@ final class LargeValues: ValueAnswering {
     return try await read(request, listedIn: answer)
   }
 
-  func answer(_ request: ValueRequest, _ body: inout RequestBody) async throws(ExchangeError) -> Answer {
+  nonisolated(nonsending) func answer(_ request: ValueRequest, _ body: inout RequestBody) async throws(ExchangeError)
+    -> Answer
+  {
     let cluster = current.value
     let route = cluster.topology.route(request.key.slot, relayedBy: nil, about: request.subject)
     return try await answer(request, route, cluster, &body)

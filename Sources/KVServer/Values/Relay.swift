@@ -15,7 +15,7 @@ struct Relay: Sendable {
   let lanes: Lanes
 
   /// Forwards the client's request to the owner `first`, and fails over to `others`.
-  func serve(
+  nonisolated(nonsending) func serve(
     _ request: ValueRequest, at first: Peer, or others: [Peer], _ cluster: Cluster, _ body: inout RequestBody
   ) async throws(ExchangeError) -> Answer {
     let size = ValueSizeCheck(of: request, limits: cluster.limits)
@@ -34,7 +34,7 @@ struct Relay: Sendable {
   }
 
   /// Fetches a small value in a batch with other reads. Returns nil if the value must be requested on its own.
-  private func answerFromBatch(
+  nonisolated(nonsending) private func answerFromBatch(
     _ request: ValueRequest, at owner: Peer, _ cluster: Cluster
   ) async throws(ExchangeError) -> Answer? {
     guard request.options.blob == nil, let value = await peers.smallValue(of: request.key, at: owner, cluster) else {
@@ -45,7 +45,7 @@ struct Relay: Sendable {
   }
 
   /// Makes one attempt at `attempts.owner`, and records in `progress` how far the attempt got.
-  private func serve(
+  nonisolated(nonsending) private func serve(
     _ request: ValueRequest, _ size: ValueSizeCheck, _ attempts: RelayAttempts, _ cluster: Cluster,
     _ body: inout RequestBody, _ progress: inout RelayAttempts.Progress
   ) async throws(ExchangeError) -> Answer {

@@ -66,7 +66,7 @@ struct ReplicatedValues: Sendable {
     return view
   }
 
-  private func put(
+  nonisolated(nonsending) private func put(
     _ request: ValueRequest, _ cluster: Cluster, _ body: inout RequestBody
   ) async throws(ExchangeError) -> FileOutcome {
     try await checkEarly(request, cluster)
@@ -80,7 +80,7 @@ struct ReplicatedValues: Sendable {
   }
 
   /// Stores a value that is small, or that has versions and no other owner.
-  private func putOnThisDisk(
+  nonisolated(nonsending) private func putOnThisDisk(
     _ request: ValueRequest, _ cluster: Cluster, _ body: inout RequestBody
   ) async throws(ExchangeError) -> FileOutcome {
     let upload = try await newBlobID(request)

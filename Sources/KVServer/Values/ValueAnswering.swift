@@ -10,11 +10,14 @@ protocol ValueAnswering: Sendable {
   var current: CurrentCluster { get }
 
   /// Executes a request under the current layout.
-  func answer(_ request: ValueRequest, _ body: inout RequestBody) async throws(ExchangeError) -> Answer
+  nonisolated(nonsending) func answer(_ request: ValueRequest, _ body: inout RequestBody) async throws(ExchangeError)
+    -> Answer
 }
 
 extension ValueService: ValueAnswering {
-  func answer(_ request: ValueRequest, _ body: inout RequestBody) async throws(ExchangeError) -> Answer {
+  nonisolated(nonsending) func answer(_ request: ValueRequest, _ body: inout RequestBody) async throws(ExchangeError)
+    -> Answer
+  {
     let cluster = current.value
     return try await answer(request, cluster.route(request), cluster, &body)
   }
@@ -49,7 +52,9 @@ extension ValueAnswering {
   }
 
   /// Executes a request whose body is in memory.
-  func answer(_ request: ValueRequest, bytes: [UInt8] = []) async throws(ExchangeError) -> Answer {
+  nonisolated(nonsending) func answer(_ request: ValueRequest, bytes: [UInt8] = []) async throws(ExchangeError)
+    -> Answer
+  {
     var request = request
     if request.operation == .put { (request.body, request.valueBytes) = (.length(bytes.count), bytes.count) }
     var body = RequestBody(of: bytes)
