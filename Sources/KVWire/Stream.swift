@@ -31,8 +31,11 @@ import KVLinux
   /// The other side's address, or nil once the connection is gone.
   package var peer: SocketAddress? { socket.peer }
 
-  /// This side's address, or nil if it is no longer available.
-  package var local: SocketAddress? { socket.local }
+  /// Whether `address`, the other side's, belongs to this host: it is a loopback address or this side's address.
+  package func isOwnHost(_ address: IPAddress?) -> Bool {
+    guard let address else { return false }
+    return address.isLoopback || address == socket.local?.address
+  }
 
   /// Waits for input and appends up to `bytesMax` bytes to `unread`. Returns false at the end of the stream.
   ///
@@ -102,15 +105,14 @@ import KVLinux
     bytesMax: Int, at offset: Int, to consume: (RawSpan) -> Void
   ) throws(StreamError) -> TransferResult {
     let start = takeUnread(unread.count)
-    let result = try ThreadBuffer.withBytes(at: offset, after: start.count) { bytes throws(StreamError) in
-      try receive(into: &bytes, bytesMax: min(bytesMax, ThreadBuffer.pieceBytes) - start.count)
-    }
-    let count = if case .moved(let received) = result { start.count + received } else { start.count }
-    ThreadBuffer.withBytes(at: offset) { bytes in
-      _ = start.withBytes { bytes.copy($0) }
+    return try ThreadBuffer.withBytes(at: offset) { bytes throws(StreamError) in
+      var count = start.withBytes { bytes.copy($0) }
+      var rest = bytes._mutatingExtracting(droppingFirst: count)
+      let result = try receive(into: &rest, bytesMax: min(bytesMax, ThreadBuffer.pieceBytes) - count)
+      if case .moved(let received) = result { count += received }
       consume(bytes.bytes.extracting(first: count))
+      return .moved(count)
     }
-    return .moved(count)
   }
 
   private func receive(into bytes: inout MutableRawSpan, bytesMax: Int) throws(StreamError) -> TransferResult {

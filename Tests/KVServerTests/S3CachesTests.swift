@@ -23,4 +23,14 @@ import Testing
     for number in 0..<8 { _ = keys.value(secret: "old", text: "\(number)") { [] } }
     #expect(keys.value(secret: "old", text: "monday") { [5] } == [5])
   }
+
+  @Test func rejectedTextsDoNotDisplaceADerivedValue() {
+    struct Rejected: Error {}
+    let sessions = DerivationCache<Int>(countMax: 2, textBytesMax: 8)
+    #expect(sessions.value(secret: "secret", text: "valid") { 1 } == 1)
+    for number in 0..<4 {
+      #expect(throws: Rejected.self) { try sessions.value(secret: "secret", text: "\(number)") { throw Rejected() } }
+    }
+    #expect(sessions.value(secret: "secret", text: "valid") { 2 } == 1)
+  }
 }

@@ -18,14 +18,13 @@ package enum ThreadBuffer {
   /// Lends the buffer to `step`, which must not borrow it again.
   ///
   /// Pass the file offset of the bytes as `offset` to give the buffer the same alignment within a page as the file.
-  /// Copying between different alignments is several times slower. The first `skippedBytes` bytes are not lent.
+  /// Copying between different alignments is several times slower.
   @inline(__always)
   package static func withBytes<Result, Failure: Error>(
-    at offset: Int = 0, after skippedBytes: Int = 0, _ step: (inout MutableRawSpan) throws(Failure) -> Result
+    at offset: Int = 0, _ step: (inout MutableRawSpan) throws(Failure) -> Result
   ) throws(Failure) -> Result {
     let start = offset % pageByteCount
-    let buffer = UnsafeMutableRawBufferPointer(
-      rebasing: ThreadLocals.buffer[(start + skippedBytes)..<(start + byteCount)])
+    let buffer = UnsafeMutableRawBufferPointer(rebasing: ThreadLocals.buffer[start..<(start + byteCount)])
     var bytes = buffer.mutableBytes
     return try step(&bytes)
   }

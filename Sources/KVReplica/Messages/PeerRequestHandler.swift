@@ -63,9 +63,7 @@ package final class PeerRequestHandler: LocalMember {
   /// cluster: a standalone host may have its own settings, which must not spread.
   nonisolated(nonsending) private func answerAboutSettings(
     _ request: PeerRequest, to mark: RelayMark, _ cluster: Cluster
-  )
-    async throws(ExchangeError) -> PeerResponse?
-  {
+  ) async throws(ExchangeError) -> PeerResponse? {
     guard request.isAboutSettings else { return nil }
     guard let name = mark.layout?.cluster, name == cluster.topology.relayMark.layout?.cluster else {
       var failure = Failure(.unavailable, "MESSAGE: \(mark.node) and this host are not in one cluster yet")

@@ -94,9 +94,9 @@ extension PeerClient {
   }
 
   /// Requests the votes of several disks of one host in one message. Returns nil if the host does not respond.
-  nonisolated(nonsending) func votes(on requests: [BatchedDiskRequest], at host: Peer, _ cluster: Cluster) async
-    -> [BatchedDiskResponse.Vote]?
-  {
+  nonisolated(nonsending) func votes(
+    on requests: [BatchedDiskRequest], at host: Peer, _ cluster: Cluster
+  ) async -> [BatchedDiskResponse.Vote]? {
     let began = Instant.now
     let reply = await reply(to: .disks(requests), of: host, cluster)
     if case .notUnderstood = reply { return requests.map { _ in .late } }
@@ -129,10 +129,9 @@ extension PeerClient {
   }
 
   /// Requests a batch of votes from one disk. The batch must contain either only reads or no reads.
-  nonisolated(nonsending) private func votes(on votes: [BatchedDiskRequest.Vote], ofOne disk: Peer, _ cluster: Cluster)
-    async
-    -> [BatchedDiskResponse.Vote]?
-  {
+  nonisolated(nonsending) private func votes(
+    on votes: [BatchedDiskRequest.Vote], ofOne disk: Peer, _ cluster: Cluster
+  ) async -> [BatchedDiskResponse.Vote]? {
     if votes.count == 1 { return [BatchedDiskResponse.Vote(await ask(votes[0].unbatched, of: disk, cluster))] }
     let reads = votes.compactMap { if case .read(let request) = $0 { request } else { nil } }
     let others = votes.compactMap { if case .register(let request) = $0 { request } else { nil } }

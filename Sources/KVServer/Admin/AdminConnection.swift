@@ -40,8 +40,7 @@ struct AdminConnection: Sendable {
       }
       guard let parsed else { return }
       guard place.assignRole(asPeer: false) else { return }
-      let (remote, local) = (stream.peer?.address, stream.local?.address)
-      let isOwnHost = remote.map { $0.isLoopback || $0 == local } ?? false
+      let isOwnHost = stream.isOwnHost(stream.peer?.address)
       let (page, includesBody) = await answer(parsed, stream, isOwnHost: isOwnHost, &keepAlive)
       if certificate.isOutdated(stream) { keepAlive = false }
       guard (try? await stream.send(page.encoded(keepAlive: keepAlive, includesBody: includesBody))) != nil else {

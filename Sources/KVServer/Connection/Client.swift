@@ -72,7 +72,7 @@ struct Client: ~Copyable {
   var body: RequestBody
   private var connectionState = ConnectionState()
   private let peer: SocketAddress?
-  /// Whether the client runs on this host: its address is a loopback address, or equals the connection's local address.
+  /// Whether the client runs on this host.
   let isOnOwnHost: Bool
   private var permit: ConnectionPermit
   /// The cluster snapshot from when the connection was accepted.
@@ -88,9 +88,8 @@ struct Client: ~Copyable {
   private var s3: S3Arrival?
 
   init(_ stream: consuming Stream, _ place: consuming ConnectionPermit, _ current: CurrentCluster) {
-    let peer = stream.peer
-    let local = peer?.address?.isLoopback == false ? stream.local?.address : peer?.address
-    (self.peer, isOnOwnHost) = (peer, local != nil && local == peer?.address)
+    peer = stream.peer
+    isOnOwnHost = stream.isOwnHost(peer?.address)
     body = RequestBody(stream)
     self.permit = place
     (self.current, cluster) = (current, current.value)

@@ -2,8 +2,8 @@ import Synchronization
 
 /// A cache of values that are expensive to derive from an access key's secret and a text that the client sends.
 ///
-/// The cache is bounded in count and size, because unauthenticated clients choose the text. An entry cannot outlive its
-/// access key, since it is found only with that key's secret.
+/// The cache is bounded in count and size, because unauthenticated clients choose the text. An entry of a revoked
+/// access key stays in memory until the cache is full, but is never used, since it is found only with that key's secret.
 final class DerivationCache<Value: Sendable>: Sendable {
   private struct Source: Hashable {
     let secret: String
@@ -16,7 +16,8 @@ final class DerivationCache<Value: Sendable>: Sendable {
 
   init(countMax: Int, textBytesMax: Int) { (self.countMax, self.textBytesMax) = (countMax, textBytesMax) }
 
-  /// Returns the cached value, or calls `derive` and caches its result. Errors are not cached.
+  /// Returns the cached value, or calls `derive` and caches its result. Errors are not cached, so a text that `derive`
+  /// rejects cannot displace valid entries.
   func value<Failure>(secret: String, text: String, derive: () throws(Failure) -> Value) throws(Failure) -> Value {
     guard text.utf8.count <= textBytesMax else { return try derive() }
     let source = Source(secret: secret, text: text)

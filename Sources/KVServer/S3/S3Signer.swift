@@ -6,8 +6,8 @@ import KVS3
 
 /// The permanent or temporary access key that a signature names.
 struct S3Signer {
-  /// The results of verifying session tokens. Parsing a session's policy costs more than the rest of a small request.
-  private static let sessions = DerivationCache<Session?>(countMax: 256, textBytesMax: SessionToken.bytesMax)
+  /// The sessions of verified tokens. Parsing a session's policy costs more than the rest of a small request.
+  private static let sessions = DerivationCache<Session>(countMax: 256, textBytesMax: SessionToken.bytesMax)
 
   /// The secret with which the signature must have been made.
   let secret: String
@@ -28,27 +28,25 @@ struct S3Signer {
       let hint = "The access key is not known here. A temporary key must be sent with its session token."
       throw Self.unknown(accessKey, accessKey.hasPrefix(Session.accessKeyIDPrefix) ? hint : nil, cluster)
     }
-    guard let parent = cluster.access.tokens.token(named: presented.parent), let parentSecret = parent.signingSecret,
-      let session = try Self.verify(presented, text: text, parentSecret: parentSecret),
-      session.accessKeyID == accessKey,
-      cluster.creationRevision(of: parent).map({ $0 == session.parentRevision }) != false
-    else {
-      // One message covers all cases, so that it does not reveal which access keys exist.
-      throw Self.unknown(accessKey, "The session token is of another access key, or its parent is revoked.", cluster)
+    // One message covers all cases, so that it does not reveal which access keys exist.
+    func refusal() -> S3Error {
+      Self.unknown(accessKey, "The session token is of another access key, or its parent is revoked.", cluster)
     }
+    guard let parent = cluster.access.tokens.token(named: presented.parent), let parentSecret = parent.signingSecret
+    else { throw refusal() }
+    let session = try Self.sessions.value(secret: parentSecret, text: text) { () throws(S3Error) in
+      guard let session = try presented.session(parentSecret: parentSecret, S3Gateway.hashes) else { throw refusal() }
+      return session
+    }
+    guard session.accessKeyID == accessKey,
+      cluster.creationRevision(of: parent).map({ $0 == session.parentRevision }) != false
+    else { throw refusal() }
     guard HTTPDate.now < session.expiration else {
       throw S3Error(
         .expiredToken, "the temporary key expired at \(session.expiration.timestamp); call AssumeRole again")
     }
     (token, self.session) = (parent, session)
     secret = presented.secret(parentSecret: parentSecret, S3Gateway.hashes)
-  }
-
-  /// Returns the token's session, or nil if the token was not issued with `parentSecret`.
-  private static func verify(_ token: SessionToken, text: String, parentSecret: String) throws(S3Error) -> Session? {
-    try sessions.value(secret: parentSecret, text: text) { () throws(S3Error) in
-      try token.session(parentSecret: parentSecret, S3Gateway.hashes)
-    }
   }
 
   private static func unknown(_ accessKey: String, _ message: String?, _ cluster: Cluster) -> S3Error {
