@@ -29,6 +29,14 @@ struct KeySync: Sendable {
     case failed(StoreError)
 
     var source: Member? { if case .fetched(let source) = self { source } else { nil } }
+
+    /// Whether the disk needs no further bytes to accept the version.
+    var isStaged: Bool {
+      switch self {
+      case .fetched, .present: true
+      case .current, .missing, .failed: false
+      }
+    }
   }
 
   let layouts: LayoutStore
@@ -81,25 +89,44 @@ extension KeySync {
   /// The chosen version of a key, and the owners that may have its bytes.
   private typealias Chosen = (held: HeldKey, holders: [Member])
 
+  /// The state of one key's transfer, across the attempts to copy it.
+  private struct Transfer {
+    /// The staged bytes that wait for a round. They are kept so that the value is not fetched again.
+    var keptBlob: BlobID?
+    var hasFetched = false
+  }
+
   /// Copies the key that a survey has found to this disk, and salvages it if that fails.
   func copyKey(_ finding: GroupSurvey.Finding, _ layout: Layout) async throws(MoveObstacle) {
     // Salvage an unreadable key first, because its rounds could take over a minute to fail.
     if case .unreadable = finding, await salvage(finding, layout) { return }
-    do throws(MoveObstacle) { try await copyChosen(finding, layout) } catch {
-      if case .noSpace = error { throw error }
-      // A round also ends as stale if a replacement answers in the place of an owner.
-      guard await salvage(finding, layout) else { throw error }
+    var (transfer, obstacle) = (Transfer(), MoveObstacle?.none)
+    do throws(MoveObstacle) { try await copyChosen(finding, layout, &transfer) } catch { obstacle = error }
+    await dropKeptBytes(of: finding.key, &transfer)
+    guard let obstacle else {
+      if transfer.hasFetched { acceptors.peers.metrics.countMovedValue() }
+      return
     }
+    if case .noSpace = obstacle { throw obstacle }
+    // A round also ends as stale if a replacement answers in the place of an owner.
+    guard await salvage(finding, layout) else { throw obstacle }
   }
 
-  private func copyChosen(_ finding: GroupSurvey.Finding, _ layout: Layout) async throws(MoveObstacle) {
+  private func dropKeptBytes(of key: Key, _ transfer: inout Transfer) async {
+    if let blob = transfer.keptBlob.take() { await store.blobs.dropUpload(blob, of: key) }
+  }
+
+  private func copyChosen(
+    _ finding: GroupSurvey.Finding, _ layout: Layout, _ transfer: inout Transfer
+  ) async throws(MoveObstacle) {
     let key = finding.key
     var chosen: Chosen? =
       if case .decided(let held, let holders) = finding { (held, holders) } else { try await settle(key, layout) }
     for _ in 0..<Self.attemptsMax {
       guard let (held, holders) = chosen else { return }
-      if try await copyKey(held, from: holders, layout) { return }
-      if let reason = await store.freeSpace.reasonForNoSpace(for: held.registerValue.valueBytes),
+      if try await copyKey(held, from: holders, layout, &transfer) { return }
+      if transfer.keptBlob == nil,
+        let reason = await store.freeSpace.reasonForNoSpace(for: held.registerValue.valueBytes),
         try await recordWithoutBytes(held, layout, reason)
       {
         return
@@ -110,7 +137,10 @@ extension KeySync {
   }
 
   /// Fetches and accepts a chosen version. Returns false if a round is needed, or no holder sends the bytes.
-  private func copyKey(_ held: HeldKey, from holders: [Member], _ layout: Layout) async throws(MoveObstacle) -> Bool {
+  private func copyKey(
+    _ held: HeldKey, from holders: [Member], _ layout: Layout, _ transfer: inout Transfer
+  ) async throws(MoveObstacle) -> Bool {
+    if transfer.keptBlob != held.registerValue.blob { await dropKeptBytes(of: held.key, &transfer) }
     // Shuffle the holders, so that the first owner does not serve every fetch.
     let bytes = await stageBytes(held, from: holders.filter { !layout.lost.contains($0) }.shuffled())
     if case .current = bytes {
@@ -120,13 +150,14 @@ extension KeySync {
       // A later version may be here without its bytes.
       return (try? await store.records.acceptedValue(held.key))?.hasBytes ?? true
     }
+    if case .fetched = bytes { transfer.hasFetched = true }
     let answer = await learn(held, layout, source: bytes.source)
-    await store.blobs.dropUpload(held.registerValue.blob, of: held.key)
-    switch answer {
-    case .done?:
-      if case .fetched = bytes { acceptors.peers.metrics.countMovedValue() }
-      return true
+    transfer.keptBlob = held.registerValue.blob
     // The key was written meanwhile, or the ballot is below this disk's floor, so that only a round can decide.
+    if case .outbid? = answer, bytes.isStaged { return false }
+    await dropKeptBytes(of: held.key, &transfer)
+    switch answer {
+    case .done?: return true
     case .outbid?, .lacksBytes?: return false
     case .some: throw .blocked("this node's store does not take '\(held.key)'")
     case nil: throw .staleLayout

@@ -13,6 +13,7 @@ extension Story {
     Story("tiny-values-beside-slow-disk") { try await $0.writeTinyValuesBesideSlowDisk() },
     Story("slow-owner-catches-up") { try await $0.repairRestartedSlowOwner() },
     Story("move-to-slow-owner", memberCount: 4) { try await $0.moveToRestartedSlowOwner() },
+    Story("move-below-floor", memberCount: 4) { try await $0.moveLargeValueToRestartedOwner() },
   ]
 }
 
@@ -209,5 +210,24 @@ extension NodeWorld {
     }
     new.slowSeconds = 0
     try await readAtRest()
+  }
+
+  /// A restarted host accepts a moving value only after a round, and must keep the fetched bytes until then.
+  fileprivate func moveLargeValueToRestartedOwner() async throws {
+    await calmNetwork()
+    let key = try await findKeys(count: 1, firstOwners: ["node1", "node2", "node3"])[0]
+    let value = [UInt8](repeating: 7, count: 4 << 20)
+    try await ask("PUT", key, value)
+    try await raiseFloors(of: hosts[3])
+    try await eventually { try await settledStatuses() }
+    network.clearTraffic()
+    await administrator.swap(hosts[2], hosts[3])
+    let path = DiskImage.path(of: try Key(key.utf8))
+    try await reach("the value moves") { hosts[3].dataDisk.image.inode(at: path) != nil }
+    try await eventually { try await settledStatuses() }
+    guard network.traffic(of: 3).receivedBytes < value.count * 3 / 2 else {
+      throw Violation("a moving value is fetched twice")
+    }
+    try await ask("DELETE", key)
   }
 }
