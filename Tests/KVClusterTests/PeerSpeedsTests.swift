@@ -68,6 +68,23 @@ private struct Clockwork {
     #expect(clock.speeds.slowNames.isEmpty)
   }
 
+  @Test(arguments: [SpeedMeasure.download, .relayedWrite])
+  func anOwnerIsNotBlamedForWaitingForAHostThatTurnsSlow(relayed: SpeedMeasure) {
+    var clock = Clockwork()
+    func run(_ count: Int) {
+      for _ in 0..<count {
+        clock.speeds.note(.answer, of: "a", waited: .milliseconds(1))
+        clock.speeds.note(.answer, of: "b", waited: .milliseconds(300))
+        clock.run(1, of: relayed, ["a/1": [300], "b/1": [600], "c/1": [2]])
+      }
+    }
+    run(3)
+    #expect(clock.speeds.slowNames == ["b", "b/1"])
+    // From now on the owners avoid b, so it no longer explains the delay.
+    run(3)
+    #expect(clock.speeds.slowNames == ["a/1", "b", "b/1"])
+  }
+
   @Test func aHostWhoseOwnLinkTurnsSlowBlamesNoOther() {
     var clock = Clockwork()
     clock.run(5, of: .answer, ["a": [1], "b": [1]])

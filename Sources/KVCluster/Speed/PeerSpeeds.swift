@@ -30,11 +30,21 @@ package struct PeerSpeeds: Sendable {
   /// Ends a period and updates `slowNames`. Hosts for which `answers` is false are forgotten: they are down, not slow.
   package mutating func evaluate(at now: Instant, on ownHost: String, answers: (String) -> Bool) {
     hosts = hosts.filter { answers($0.key) }
-    for measure in SpeedMeasure.allCases { evaluate(measure, at: now, on: ownHost) }
+    let lateNames = evaluate(.answer, at: now, on: ownHost)
+    // Until a slow host is avoided, the other owners wait for it, and so do the requests that are relayed to them.
+    let suspects = lateNames.filter { MemberName.disk(of: $0) == 0 && !slowNames.contains($0) }
+    for measure in SpeedMeasure.allCases where measure != .answer {
+      evaluate(measure, at: now, on: ownHost, excusedBy: measure.includesOtherOwners ? suspects : [])
+    }
     slowNames = Set(hosts.filter { $0.value.values.contains(where: \.isSlow) }.keys)
   }
 
-  private mutating func evaluate(_ measure: SpeedMeasure, at now: Instant, on ownHost: String) {
+  /// Ends the period of one measure, and returns the members for which it was bad. A bad period does not count against
+  /// a member if one of the hosts in `suspects`, other than its own, may have caused it.
+  @discardableResult
+  private mutating func evaluate(
+    _ measure: SpeedMeasure, at now: Instant, on ownHost: String, excusedBy suspects: Set<String> = []
+  ) -> Set<String> {
     var costs: [(name: String, cost: Double)] = []
     for name in Array(hosts.keys) {
       if let cost = hosts[name]?[measure]?.endPeriod(at: now) { costs.append((name, cost)) }
@@ -42,14 +52,18 @@ package struct PeerSpeeds: Sendable {
         hosts[name]?[measure] = nil
       }
     }
+    var badNames: Set<String> = []
     for (name, cost) in costs {
       // An upload goes to all owners in lockstep, so a slow owner hides the speed of the others.
       let isBad =
         cost > measure.costMin
         && baseline(for: name, measure, at: now, on: ownHost).map { cost > Self.slowFactor * $0 }
           ?? (measure == .upload && hosts.count > 1)
+      if isBad { badNames.insert(name) }
+      if isBad, suspects.contains(where: { $0 != MemberName.host(of: name) }) { continue }
       hosts[name]?[measure]?.updateScore(isBad: isBad, at: now)
     }
+    return badNames
   }
 
   /// Returns the cost with which a member is compared.

@@ -15,6 +15,9 @@ package enum SpeedMeasure: CaseIterable, Sendable {
   /// A relayed write, or a local disk's share of a write that this host coordinates.
   case relayedWrite
 
+  /// Whether the duration includes the time that the member waits for the key's other owners.
+  var includesOtherOwners: Bool { self == .download || self == .relayedWrite }
+
   /// The cost below which a host is never slow, however fast the others are. It is in seconds, or in seconds per MiB
   /// for values above 1 MiB.
   var costMin: Double {
