@@ -45,7 +45,8 @@ extension NodeWorld {
   /// Node2 decides the writes, so their sender times only the copies. The slow owner is the first of the chain only by chance.
   fileprivate func storeBesideSlowDisk() async throws {
     await calmNetwork()
-    let keys = try await findKeys(count: 5, firstOwners: ["node2"])
+    // The verdict takes three periods with a sample, and not every write gives one.
+    let keys = try await findKeys(count: 7, firstOwners: ["node2"])
     hosts[2].syncSecondsMin = 1.2
     var seconds = 0.0
     for key in keys {
