@@ -30,6 +30,8 @@ extension NodeWorld {
   fileprivate func askBesideHangingDisks() async throws {
     try await ask("PUT", "near", Values.bytes(of: 2))
     await calmNetwork()
+    // After these reads the local disk votes from memory, so it counts as a holder, but must still open the file.
+    for host in 1...2 { try await ask("GET", "near", at: host) }
     let end = driver.seconds + 10
     for lane in 0..<DiskBay.laneCount { hosts[0].bay[hangingUntilSecondsOf: lane] = end }
     async let read = client.send("GET", "near", to: 0)
@@ -77,7 +79,7 @@ extension NodeWorld {
     hosts[2].syncSecondsMin = 4
     let began = driver.seconds
     try await ask("PUT", key, Values.bytes(of: 3))
-    guard driver.seconds < began + 2 else { throw Violation("a write waits for a slow disk after it was outbid") }
+    guard driver.seconds < began + 1 else { throw Violation("a write waits for a slow disk after it was outbid") }
     hosts[2].syncSecondsMin = 0
   }
 

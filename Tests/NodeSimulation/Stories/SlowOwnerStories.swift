@@ -38,16 +38,17 @@ extension NodeWorld {
       if isDecider == (disk == "first") { keys[disk] = key }
     }
     let (delayed, prompt) = (try required(keys["first"]), try required(keys["other"]))
-    network.slowDown(2)
+    // The host's short answers stay fast, so they do not explain the delay.
+    network.narrow(2)
     // A host that avoids its own disk relays the value to another host.
-    let (value, end) = (Values.bytes(of: 1), driver.seconds + 6)
+    let (value, end) = (Array(Values.bytes(of: 2).prefix(30_000)), driver.seconds + 6)
     let trap = network.hold { $0 == value }
     trap.release()
     while driver.seconds < end {
       for key in [delayed, prompt] { try await ask("PUT", key, value) }
     }
     network.disarm()
-    network.slowDown(nil)
+    network.narrow(nil)
     guard trap.sender == nil else { throw Violation("a healthy disk is blamed for a slow host") }
   }
 
