@@ -174,8 +174,10 @@ has_all_owners() {
   # A disk that is only full would still record a vote.
   inject 2 renameat,renameat2:error=EIO
   kill_node 3
+  # A value of unknown length would be refused before any vote, because too few owners can stage it.
+  printf new >new
   for key in "${unknown[@]}"; do
-    if put_text 1 "$key" new; then return 1; fi
+    assert_matches 'it is not known whether it was done' "$(curl --silent --upload-file new "http://$(node_address 1):$PORT/$key")"
   done
   for node in 1 2 4; do
     assert_equal 200 "$(ask "$node" 'folder/?list')" || { cat body >&2; return 1; }
