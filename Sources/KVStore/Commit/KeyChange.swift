@@ -102,8 +102,7 @@ final class KeyChanges: Sendable {
       defer {
         if made == nil, let pending { files.pendingSyncs.cancel(pending) }
         // A failed edit may also have changed the file.
-        index.note(
-          key, made.flatMap { edit.isVisibleToReaders ? .set($0.listingEntry) : nil } ?? .unchanged, entry: entry)
+        index.note(key, made.map(edit.listingEffect) ?? .unchanged, entry: entry)
         let (old, newBytes) = (made?.oldSize, made?.newBytes(after: edit))
         if made == nil ? edit.removesValue : old == nil && newBytes != nil { indexer.keyLogWriter.logLater(key) }
         usage.endChange(

@@ -5,8 +5,9 @@ import KVLinux
 
 /// An operation on a key's file, which `KeyChanges.change` applies.
 enum KeyEdit {
-  /// Replaces the file with one from `staging/`: a value, or a tombstone if `listed` is nil.
-  case replace(staged: String, listed: ListedValue?)
+  /// Replaces the file with one from `staging/`: a value, or a deletion if `listed` is nil. A deletion is a delete
+  /// marker if it has a `version`, and a tombstone otherwise.
+  case replace(staged: String, listed: ListedValue?, version: VersionRecord? = nil)
   case remove
   /// Moves the file to `aside/`, or removes it if it is a tombstone.
   case moveAside
@@ -28,11 +29,17 @@ enum KeyEdit {
     }
   }
 
-  var removesValue: Bool { if case .replace(_, listed: nil) = self { true } else { removesKey } }
+  var removesValue: Bool { if case .replace(_, listed: nil, _) = self { true } else { removesKey } }
 
   /// Whether the edit can change the response to a read.
   var isVisibleToReaders: Bool {
     if case .setBallot(_, let attribute, _) = self { attribute.versionRecord != nil } else { true }
+  }
+
+  /// Returns the effect on listings of this edit, which has resulted in `change`.
+  func listingEffect(_ change: KeyChange) -> IndexChanges.Listing {
+    if case .replace(_, listed: nil, let version?) = self { return .deleteMarker(version) }
+    return isVisibleToReaders ? .set(change.listingEntry) : .unchanged
   }
 }
 
@@ -46,7 +53,7 @@ extension KeyChanges {
     let name = place.path.fileName
     var change = KeyChange()
     switch edit {
-    case .replace(let staged, let listed):
+    case .replace(let staged, let listed, _):
       try noteOldValue(in: place, &change)
       try files.dataDirectory.staging.rename(staged, to: name, in: place.directory)
       change.listingEntry = listed

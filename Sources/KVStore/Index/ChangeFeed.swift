@@ -27,6 +27,7 @@ package final class ChangeFeed: Sendable {
     let kind: Kind =
       switch listing {
       case .set(let listed): listed.map { .stored(at: $0.modifiedAt) } ?? .removed
+      case .deleteMarker: .removed
       case .unchanged: .unknown
       }
     changes.withLock { changes in

@@ -115,7 +115,25 @@ final class IndexMap: Sendable {
     try put(sums == SlotRecord() ? nil : sums, slot.indexName, in: slots, change)
   }
 
-  func setListingEntry(_ value: ListedValue?, of key: Key, _ change: borrowing OrderedMap.WriteTransaction)
+  /// Updates the listing entries of a key whose file cannot be read, from the known effect of its last edit.
+  func apply(_ effect: IndexChanges.Listing, toUnreadable key: Key, _ change: borrowing OrderedMap.WriteTransaction)
+    throws(SystemError)
+  {
+    let name = KeyRecord.name(key, key.slot)
+    var indexed = IndexedKey(record: try Self.decode(change.value(of: name, in: keys), name))
+    switch effect {
+    case .unchanged: return
+    case .set(let listed): indexed.listingEntry = listed
+    case .deleteMarker(let version):
+      indexed.deleteMarkerEntry = ListedValue(marker: version, named: key.oldVersionsStem)
+    }
+    // The record tells later updates whether there is a marker's entry to remove.
+    let isMarker = indexed.deleteMarkerEntry != nil
+    if indexed.record?.isMarker != isMarker { indexed.record = KeyRecord(unreadable: key, isMarker: isMarker) }
+    try set(indexed, of: key, change)
+  }
+
+  private func setListingEntry(_ value: ListedValue?, of key: Key, _ change: borrowing OrderedMap.WriteTransaction)
     throws(SystemError)
   {
     let name = IndexEntry.name(key.bytes)

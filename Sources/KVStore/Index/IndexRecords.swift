@@ -59,8 +59,8 @@ struct KeyRecord: IndexRecord, Equatable {
 
 extension KeyRecord {
   /// Creates the record of a file that could not be read.
-  init(unreadable key: Key) {
-    self.init(state: KeyState(key: key, ballot: .none, hasBytes: false), isDeletion: false)
+  init(unreadable key: Key, isMarker: Bool = false) {
+    self.init(state: KeyState(key: key, ballot: .none, hasBytes: false), isDeletion: isMarker, isMarker: isMarker)
   }
 
   init(named name: [UInt8], reading reader: inout ByteReader) throws(ByteReader.Malformed) {

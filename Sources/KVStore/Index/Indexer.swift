@@ -7,10 +7,12 @@ struct IndexChanges {
   /// The batch size. The task that makes the change that fills a batch writes the batch to the index.
   static let countMax = 256
 
-  /// The effect of an edit on a key's listing entry. The index uses it only if the file cannot be read.
+  /// The effect of an edit on a key's listing entries. The index uses it only if the file cannot be read.
   enum Listing {
     case unchanged
+    /// The key has this value or none, and no delete marker.
     case set(ListedValue?)
+    case deleteMarker(VersionRecord)
   }
 
   private(set) var keys: [Key: Listing] = [:]
@@ -122,7 +124,7 @@ package final class Indexer: Sendable {
               IndexedKey(record: KeyRecord(unreadable: key), listingEntry: reading.indexed.listingEntry), of: key,
               change)
           }
-          if case .set(let listed) = listing { try map.setListingEntry(listed, of: key, change) }
+          try map.apply(listing, toUnreadable: key, change)
         }
         for (key, _) in keys where key.explicitSlot != nil && map.hasSums {
           try map.updateQuotaCharge(upload: key, to: files.charge(ofUpload: key), change)

@@ -149,7 +149,7 @@ package final class AcceptorFiles: Sendable {
           let present = try currentFileState(in: place)
           guard present.ballot == before, try isStaged() else { return nil }
           markedName = present.markedName
-          return .replace(staged: name, listed: listed)
+          return .replace(staged: name, listed: listed, version: attribute?.versionRecord)
         }
         guard let made else { return false }
         try await changes.makeDurable(made, in: place)

@@ -9,6 +9,8 @@ extension Story {
     Story("bad-sector") { try await $0.repairBadSectors() },
     Story("bad-sector-in-label", with: [.oneCopy]) { try await $0.replaceBesideBadLabel() },
     Story("bad-label-of-version", with: [.oneCopy]) { try await $0.replaceVersionBesideBadLabel() },
+    Story("unreadable-over-marker", with: [.oneCopy]) { try await $0.listUnreadableVersion(by: "PUT") },
+    Story("unreadable-marker", with: [.oneCopy]) { try await $0.listUnreadableVersion(by: "DELETE") },
     Story("lost-by-fsck", with: [.kills]) { try await $0.repairAfterFileSystemCheck() },
     Story("only-copy-lost-by-fsck", with: [.kills, .oneCopy]) { try await $0.reportLossAfterFileSystemCheck() },
     Story("loose-cable", with: [.oneCopy]) { try await $0.moveBesideLooseCable() },
@@ -83,6 +85,26 @@ extension NodeWorld {
       throw Violation("a version with a bad sector cannot be replaced")
     }
     await pause(2 * Self.sweepSeconds)
+  }
+
+  /// A delete marker is replaced, and the disk fails before the index has read the key's new file.
+  fileprivate func listUnreadableVersion(by method: String) async throws {
+    await calmNetwork()
+    let key = "\(Keys.bucket)/key"
+    let list = { await self.client.send("GET", "\(Keys.bucket)?versions", [SimulatedClient.s3], to: 0) }
+    try await insistOnS3("\(Keys.bucket)?versioning", Self.versioning)
+    try await ask("PUT", key, [1])
+    try await ask("DELETE", key)
+    try reach("the marker is in the index", if: await list().text.contains("<DeleteMarker>"))
+    let written = await client.send(method, key, [SimulatedClient.s3], to: 0)
+    let version = try required(written.fields["x-amz-version-id"])
+    let file = try copies(of: Key(key.utf8))[0]
+    try spoil(file, wholly: true)
+    let listing = await list()
+    try place(of: file).disk.forgetBadFiles()
+    guard listing.text.contains("<VersionId>\(version)</VersionId><IsLatest>true") else {
+      throw Violation("a listing omits the latest version, whose file cannot be read")
+    }
   }
 
   private func loseCopyToFileSystemCheck() async throws {
