@@ -1,3 +1,4 @@
+import KVCluster
 import KVCore
 import KVLinux
 import SimulationSupport
@@ -7,6 +8,7 @@ extension Story {
   static let ofSlowOwners = [
     Story("small-values-beside-slow-host") { try await $0.writeSmallValuesBesideSlowHost() },
     Story("slow-decider", with: [.disks]) { try await $0.writeThroughSlowDecider() },
+    Story("reads-beside-slow-link", relayCount: 1) { try await $0.readWhileLinkTurnsSlow() },
     Story("slow-link-with-disks", with: [.readme], diskCount: 4) { try await $0.slowLinkAfterWrites() },
     Story("large-values-on-one-disk", with: [.readme], diskCount: 4) { try await $0.writeLargeValuesToOneDisk() },
     Story("narrow-link-with-disks", with: [.readme]) { try await $0.writeOverNarrowLink() },
@@ -50,6 +52,37 @@ extension NodeWorld {
     network.disarm()
     network.narrow(nil)
     guard trap.sender == nil else { throw Violation("a healthy disk is blamed for a slow host") }
+  }
+
+  /// Until they avoid the slow host, the other owners wait for it, and so do the reads that are relayed to them.
+  fileprivate func readWhileLinkTurnsSlow() async throws {
+    await calmNetwork()
+    // node2 reads together with node3, and node1 with node2.
+    let keys = try await findKeys(count: 1, firstOwners: ["node2"]) + findKeys(count: 1, firstOwners: ["node1"])
+    for key in keys { try await ask("PUT", key, [1]) }
+    await pause(5)
+    // A host tells each peer that it finds slow.
+    let trap = network.holdMessages {
+      guard case .slow? = try? PeerRequest($0.body) else { return false }
+      return $0.sender == 3 && $0.head.firstRange(of: "Host: 10.0.0.2:".utf8) != nil
+    }
+    trap.release()
+    network.slowDown(2)
+    let end = driver.seconds + 6
+    try await withThrowingDiscardingTaskGroup { group in
+      for key in keys {
+        group.addTask {
+          while self.driver.seconds < end {
+            try await self.ask("GET", key, at: 3)
+            await pause(0.2)
+          }
+        }
+      }
+    }
+    network.disarm()
+    network.slowDown(nil)
+    guard trap.sender == nil else { throw Violation("a healthy owner is blamed for a slow host") }
+    for key in keys { try await ask("DELETE", key) }
   }
 
   /// A host has timed the disks of the others. Then its link turns slow, and it only greets their hosts.
