@@ -86,8 +86,8 @@ class Section:
         later = [f"`{section.directory.name}`" for section in sections if section.fact("begun") != self.fact("begun")]
         if not later:
             return "All figures are from one run of `bench/all`."
-        build = "the same build" if len({section.fact("build") for section in sections}) == 1 else "another build"
-        return f"The figures are from one run of `bench/all`, except for {', '.join(later)}, measured afterwards with {build}."
+        builds = "the same build" if len({section.fact("build") for section in sections}) == 1 else "the same or a later build"
+        return f"The figures are from one run of `bench/all`, except for {', '.join(later)}, measured afterwards with {builds}."
 
     def fill(self, template: str) -> str:
         if not self.directory.is_dir():
