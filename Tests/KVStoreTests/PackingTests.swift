@@ -163,4 +163,30 @@ import TestSupport
     #expect(try await fixture.store.blobs.restageFromAside(RegisterValue(stored), of: key))
     #expect(try fixture.store.blobs.open(stored.blob, of: key)?.bytes(0..<20_000) == text(20_000))
   }
+
+  @Test func theFormatIsNotLoweredWhileAPackedValueReturnsFromAside() async throws {
+    let stored = RegisterValue(try await fixture.put(key, text(20_000)))
+    try await run()
+    #expect(try fixture.store.groupFiles.setAside(group: 0x12) { _ in true } == 1)
+    #expect(try await fixture.store.blobs.restageFromAside(stored, of: key))
+    try await run(.unpack)
+    #expect(try format() == "kvnode 2\n")
+    await fixture.store.blobs.dropUpload(stored.blob, of: key)
+    try await run(.unpack)
+    #expect(try format() == "kvnode 1\n")
+  }
+
+  @Test func aPackedValueStaysAsideWhileAndAfterTheFormatIsLowered() async throws {
+    let stored = RegisterValue(try await fixture.put(key, text(20_000)))
+    try await run()
+    #expect(try fixture.store.groupFiles.setAside(group: 0x12) { _ in true } == 1)
+    let aside = try Directory(path: "\(dataPath)/aside")
+    let isLocked = try aside.lock()
+    #expect(isLocked)
+    #expect(try await !fixture.store.blobs.restageFromAside(stored, of: key))
+    _ = consume aside
+    try await run(.unpack)
+    #expect(try format() == "kvnode 1\n")
+    #expect(try await !fixture.store.blobs.restageFromAside(stored, of: key))
+  }
 }

@@ -48,8 +48,14 @@ package struct Packer: ~Copyable {
 
   /// Lowers the store's format if no compressed value is left, so that earlier releases can open the directory again.
   private func restoreFormat() {
-    guard progress.damagedCount + progress.failedCount == 0, selection.countBytes() == 0 else { return }
-    do throws(SystemError) { try directory.setFormat(allowsPacked: false) } catch {
+    guard progress.damagedCount + progress.failedCount == 0 else { return }
+    do throws(SystemError) {
+      try directory.keepingFilesAside { () throws(SystemError) in
+        // A file from `aside/` passes through `staging/` on its way to `values/`, so look in that order.
+        guard try !selection.hasStagedValue(), selection.countBytes() == 0 else { return }
+        try directory.setFormat(allowsPacked: false)
+      }
+    } catch {
       progress.report(PackingSelection.Problem(path: StoreName.format, error: .failed(error)))
     }
   }

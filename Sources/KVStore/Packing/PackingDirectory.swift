@@ -80,6 +80,12 @@ struct PackingDirectory: ~Copyable {
     return isReplaced
   }
 
+  /// Runs `call` while the node takes no file back from `aside/`.
+  func keepingFilesAside(_ call: () throws(SystemError) -> Void) throws(SystemError) {
+    guard let aside = try root.directory(StoreName.aside) else { return try call() }
+    guard try aside.withExclusiveLock(call) != nil else { throw .locked }
+  }
+
   /// Durably sets whether the store's format allows compressed values. The format is not lowered while it allows
   /// versions, or while values wait in `joining/`.
   func setFormat(allowsPacked: Bool) throws(SystemError) {

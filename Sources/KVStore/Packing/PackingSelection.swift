@@ -42,6 +42,21 @@ package struct PackingSelection {
     }
   }
 
+  /// Returns whether a file in `staging/` is a value to which the goal applies, whatever its key is.
+  func hasStagedValue() throws(SystemError) -> Bool {
+    guard let directory = try root.directory.directory(StoreName.staging) else { return false }
+    let staging = Walk.Place(directory, [StoreName.staging])
+    for name in try staging.directory.names() {
+      do throws(StoreError) {
+        if try open(name, in: staging) != nil { return true }
+      } catch {
+        // An upload in progress may look damaged.
+        if case .failed(let failure) = error { throw failure }
+      }
+    }
+    return false
+  }
+
   /// Returns the selected values in one of the directories below `values/`.
   func candidates(in shard: Int, _ report: (Problem) -> Void) -> [Candidate] {
     var walk: Walk?

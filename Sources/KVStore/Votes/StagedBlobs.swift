@@ -60,14 +60,18 @@ package final class StagedBlobs: Sendable {
         attribute.valueBytes == registerValue.valueBytes, try attribute.matchesFileLength(file, file.status())
       else { return false }
       let label = try CompressedFileHeader.read(file, file.status(), attribute)
-      if label != nil, try !DataDirectory.allowsPacked(dataDirectory.root) { return false }
       guard (try? await DecompressingReader(label).checksum(of: file)) == registerValue.checksum else { return false }
-      try MovedFileKeyRecord.remove(of: name, in: aside)
-      try file.removeAttribute(StoreName.quarantinedKeyAttribute)
-      let stagedName = StoreName.blob(registerValue.blob, of: key)
-      try aside.rename(name, to: stagedName, in: dataDirectory.staging)
-      staging.restagedFileNames.withLock { _ = $0.insert(stagedName) }
-      return true
+      // The lock keeps `kvctl compress --undo` from lowering the format between the check and the rename.
+      let isMoved = try aside.withSharedLock(waiting: false) { () throws(SystemError) in
+        if label != nil, try !DataDirectory.allowsPacked(dataDirectory.root) { return false }
+        try MovedFileKeyRecord.remove(of: name, in: aside)
+        try file.removeAttribute(StoreName.quarantinedKeyAttribute)
+        let stagedName = StoreName.blob(registerValue.blob, of: key)
+        try aside.rename(name, to: stagedName, in: dataDirectory.staging)
+        staging.restagedFileNames.withLock { _ = $0.insert(stagedName) }
+        return true
+      }
+      return isMoved == true
     } catch {
       throw .failed(error)
     }
