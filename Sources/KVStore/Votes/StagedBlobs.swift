@@ -60,10 +60,12 @@ package final class StagedBlobs: Sendable {
         attribute.valueBytes == registerValue.valueBytes, try attribute.matchesFileLength(file, file.status())
       else { return false }
       let label = try CompressedFileHeader.read(file, file.status(), attribute)
-      guard (try? await DecompressingReader(label).checksum(of: file)) == registerValue.checksum else { return false }
-      // The lock keeps `kvctl compress --undo` from lowering the format between the check and the rename.
+      guard try formatAllows(label),
+        (try? await DecompressingReader(label).checksum(of: file)) == registerValue.checksum
+      else { return false }
+      // Check the format again under the lock, which keeps `kvctl compress --undo` from lowering it before the rename.
       let isMoved = try aside.withSharedLock(waiting: false) { () throws(SystemError) in
-        if label != nil, try !DataDirectory.allowsPacked(dataDirectory.root) { return false }
+        guard try formatAllows(label) else { return false }
         try MovedFileKeyRecord.remove(of: name, in: aside)
         try file.removeAttribute(StoreName.quarantinedKeyAttribute)
         let stagedName = StoreName.blob(registerValue.blob, of: key)
@@ -75,6 +77,12 @@ package final class StagedBlobs: Sendable {
     } catch {
       throw .failed(error)
     }
+  }
+
+  /// Returns whether the store's format allows a file with this compression label, which is nil for a plain file.
+  private func formatAllows(_ label: CompressedFileHeader?) throws(SystemError) -> Bool {
+    if label == nil { return true }
+    return try DataDirectory.allowsPacked(dataDirectory.root)
   }
 
   /// Returns whether a version's bytes are ready to be accepted. With `trustingTwin`, unverified bytes under the
