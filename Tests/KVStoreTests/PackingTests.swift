@@ -169,10 +169,10 @@ import TestSupport
     try await run()
     #expect(try fixture.store.groupFiles.setAside(group: 0x12) { _ in true } == 1)
     #expect(try await fixture.store.blobs.restageFromAside(stored, of: key))
-    try await run(.unpack)
+    #expect(try await run(.unpack).remainder == .arriving)
     #expect(try format() == "kvnode 2\n")
     await fixture.store.blobs.dropUpload(stored.blob, of: key)
-    try await run(.unpack)
+    #expect(try await run(.unpack).remainder == nil)
     #expect(try format() == "kvnode 1\n")
   }
 

@@ -47,14 +47,10 @@ package struct Packer: ~Copyable {
   }
 
   /// Lowers the store's format if no compressed value is left, so that earlier releases can open the directory again.
-  private func restoreFormat() {
-    guard progress.damagedCount + progress.failedCount == 0 else { return }
+  private mutating func restoreFormat() {
+    guard progress.damagedCount + progress.failedCount + summary.withoutSpace == 0 else { return }
     do throws(SystemError) {
-      try directory.keepingFilesAside { () throws(SystemError) in
-        // A file from `aside/` passes through `staging/` on its way to `values/`, so look in that order.
-        guard try !selection.hasStagedValue(), selection.countBytes() == 0 else { return }
-        try directory.setFormat(allowsPacked: false)
-      }
+      summary.remainder = try directory.lowerFormat { () throws(SystemError) in try selection.findRemainder() }
     } catch {
       progress.report(PackingSelection.Problem(path: StoreName.format, error: .failed(error)))
     }
@@ -85,7 +81,7 @@ package struct Packer: ~Copyable {
       throw .damaged(detail: "its bytes do not have the recorded checksum")
     }
     do throws(SystemError) {
-      if newLabel != nil { try directory.setFormat(allowsPacked: true) }
+      if newLabel != nil { try directory.raiseFormat() }
       guard try directory.replace(value, at: place, name, by: file) else { return summary.changed += 1 }
     } catch {
       throw StoreError(writing: error)

@@ -80,22 +80,35 @@ struct PackingDirectory: ~Copyable {
     return isReplaced
   }
 
+  /// Durably allows compressed values in the store's format.
+  func raiseFormat() throws(SystemError) {
+    guard try !DataDirectory.allowsPacked(root) else { return }
+    try DataDirectory.changingFormat(in: root) { () throws(SystemError) in try writeFormat(allowsPacked: true) }
+  }
+
+  /// Durably forbids compressed values in the store's format, unless `findRemainder` finds any. Returns what it has
+  /// found. A format that allows versions is never lowered.
+  func lowerFormat(
+    unless findRemainder: () throws(SystemError) -> PackedRemainder?
+  ) throws(SystemError) -> PackedRemainder? {
+    guard try DataDirectory.allowsPacked(root), try !DataDirectory.allowsVersions(root) else { return nil }
+    var remainder: PackedRemainder?
+    try keepingFilesAside { () throws(SystemError) in
+      remainder = try findRemainder()
+      guard remainder == nil else { return }
+      try DataDirectory.changingFormat(in: root) { () throws(SystemError) in try writeFormat(allowsPacked: false) }
+    }
+    return remainder
+  }
+
   /// Runs `call` while the node takes no file back from `aside/`.
-  func keepingFilesAside(_ call: () throws(SystemError) -> Void) throws(SystemError) {
+  private func keepingFilesAside(_ call: () throws(SystemError) -> Void) throws(SystemError) {
     guard let aside = try root.directory(StoreName.aside) else { return try call() }
     guard try aside.withExclusiveLock(call) != nil else { throw .locked }
   }
 
-  /// Durably sets whether the store's format allows compressed values. The format is not lowered while it allows
-  /// versions, or while values wait in `joining/`.
-  func setFormat(allowsPacked: Bool) throws(SystemError) {
-    guard try DataDirectory.allowsPacked(root) != allowsPacked else { return }
-    try DataDirectory.changingFormat(in: root) { () throws(SystemError) in try writeFormat(allowsPacked: allowsPacked) }
-  }
-
   private func writeFormat(allowsPacked: Bool) throws(SystemError) {
     if try DataDirectory.allowsVersions(root) { return }
-    if !allowsPacked, try !root.groups(in: StoreName.joining).isEmpty { return }
     guard let old = try root.openFile(StoreName.format) else { throw .absent(call: "openat") }
     let file = try packing.createUnnamedFile()
     let text = allowsPacked ? DataDirectory.packedFormat : DataDirectory.format

@@ -42,19 +42,44 @@ package struct PackingSelection {
     }
   }
 
-  /// Returns whether a file in `staging/` is a value to which the goal applies, whatever its key is.
-  func hasStagedValue() throws(SystemError) -> Bool {
-    guard let directory = try root.directory.directory(StoreName.staging) else { return false }
-    let staging = Walk.Place(directory, [StoreName.staging])
-    for name in try staging.directory.names() {
-      do throws(StoreError) {
-        if try open(name, in: staging) != nil { return true }
-      } catch {
-        // An upload in progress may look damaged.
-        if case .failed(let failure) = error { throw failure }
+  /// Looks for compressed values that decompressing `values/` has not reached.
+  ///
+  /// The node moves files from `refused/` to `joining/`, and from there or from `staging/` to `values/`. The
+  /// directories are searched in that order, so that a moving file is not missed.
+  func findRemainder() throws(SystemError) -> PackedRemainder? {
+    if try hasSelectedValue(in: StoreName.refused) { return .refused }
+    if try !root.directory.groups(in: StoreName.joining).isEmpty { return .joining }
+    if try hasStagedValue() { return .arriving }
+    return try hasSelectedValue(in: StoreName.values) ? .arriving : nil
+  }
+
+  private func hasSelectedValue(in shelf: String) throws(SystemError) -> Bool {
+    for group in try root.directory.groups(in: shelf) {
+      var walk = try root.directory.walk(group, in: shelf)
+      while let entry = walk?.next() {
+        switch entry {
+        case .unreadable(_, let error): throw error
+        case .value(_, let place, let name): if try isSelected(name, in: place) { return true }
+        case .stray: continue
+        }
       }
     }
     return false
+  }
+
+  private func hasStagedValue() throws(SystemError) -> Bool {
+    guard let directory = try root.directory.directory(StoreName.staging) else { return false }
+    let staging = Walk.Place(directory, [StoreName.staging])
+    for name in try staging.directory.names() where try isSelected(name, in: staging) { return true }
+    return false
+  }
+
+  /// A file that looks damaged, as an upload in progress may, is not selected.
+  private func isSelected(_ name: String, in place: Walk.Place) throws(SystemError) -> Bool {
+    do throws(StoreError) { return try open(name, in: place) != nil } catch {
+      if case .failed(let failure) = error { throw failure }
+      return false
+    }
   }
 
   /// Returns the selected values in one of the directories below `values/`.
