@@ -97,11 +97,16 @@ final class SimulatedHost: Sendable {
 
   /// Blocks the threads of all disks that store values for that long.
   func hangStoringDisks(for seconds: Double) async {
+    startHangingStoringDisks(for: seconds)
+    await pause(seconds)
+  }
+
+  /// Like `hangStoringDisks(for:)`, but returns at once. A disk thread that is running finishes its job first.
+  func startHangingStoringDisks(for seconds: Double) {
     driver.note("disks hanging", "the disks of \(name) hang for \(seconds) s")
     let endSeconds = driver.seconds + seconds
     if bay.disks.isEmpty { state.withLock { $0.dataDiskHangsUntilSeconds = endSeconds } }
     for lane in 0..<DiskBay.laneCount { bay[hangingUntilSecondsOf: lane] = endSeconds }
-    await pause(seconds)
   }
 
   /// Starts a node unless one runs, and returns when it serves or was killed.

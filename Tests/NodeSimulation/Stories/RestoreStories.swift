@@ -1,6 +1,7 @@
 import KVCore
 import KVStore
 import SimulationSupport
+import Synchronization
 
 extension Story {
   /// Most or all hosts are restored from backups.
@@ -14,6 +15,8 @@ extension Story {
     Story("restore-of-expired", with: [.readme]) { try await $0.restoreExpiredValues() },
     Story("restore-of-voters", with: [.disks], diskCount: 1) { try await $0.restoreTwoDataDirectories() },
     Story("restore-to-full-disk") { try await $0.restoreToFullDisk() },
+    Story("unpack-while-aside") { try await $0.unpackAfterRestore(whileFileIsIn: StoreName.aside) },
+    Story("unpack-while-restaged") { try await $0.unpackAfterRestore(whileFileIsIn: StoreName.staging) },
   ]
 }
 
@@ -81,6 +84,32 @@ extension NodeWorld {
       throw Violation("a full disk cannot set outdated values aside")
     }
     host.dataDisk.fail(count: 0) { _ in false }
+    try await readAtRest()
+  }
+
+  /// A restored host sets a packed file aside, and takes it back through `staging/`. Its disk hangs when the file has
+  /// reached `directory`, and `kvctl compress --undo` runs meanwhile.
+  fileprivate func unpackAfterRestore(whileFileIsIn directory: String) async throws {
+    final class Arrival: Sendable { let isReached = Atomic(false) }
+    let host = try await storeAtRest()[2]
+    await pack(host, .pack(storedBeforeNanoseconds: .max))
+    let image = host.dataDisk.image
+    host.kill()
+    try await startAll()
+    _ = try await awaitRest()
+    host.replaceDisk(by: image)
+    let valuePath = try DiskImage.path(of: Key(Keys.name(Self.storyKey).utf8))
+    let source = try required(image.inode(at: directory == StoreName.aside ? valuePath.dropLast() : [StoreName.aside]))
+    let arrival = Arrival()
+    host.dataDisk.fail { call in
+      if call.kind == .rename, call.inode == source, !arrival.isReached.exchange(true, ordering: .relaxed) {
+        host.startHangingStoringDisks(for: 2)
+      }
+      return false
+    }
+    try await host.start()
+    try await reach("the file is in \(directory)/", pauseSeconds: 0.05) { arrival.isReached.load(ordering: .relaxed) }
+    await pack(host, .unpack)
     try await readAtRest()
   }
 
