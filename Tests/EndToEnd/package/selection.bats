@@ -84,6 +84,14 @@ run_by_bats() {
   assert_equal 'topic/a topic/b' "$(selection suites standard+1 made | cut -d ' ' -f 1 | xargs)"
 }
 
+@test "a suite whose long tests need an earlier release is started first only when all tests run" {
+  write_suite a '' plain=
+  write_suite b '' plain=
+  printf '%s\n' '50 0 topic/a' '10 100 topic/b' >made/helpers/data/suite-seconds.txt
+  assert_equal 'topic/a topic/b' "$(selection suites standard+1 made | cut -d ' ' -f 1 | xargs)"
+  assert_equal 'topic/b topic/a' "$(selection suites all made | cut -d ' ' -f 1 | xargs)"
+}
+
 # run_in_setups: each test that bats runs, with its set-up.
 run_in_setups() {
   local suite setup options

@@ -66,15 +66,20 @@ def read_suites(directory: Path) -> dict[str, list[Tags]]:
 
 
 def read_seconds(directory: Path, suites: dict[str, list[Tags]]) -> tuple[dict[str, int], dict[str, int]]:
-    """How long the standard tests of each suite take; and the slow ones, for each suite that has any, the longest first."""
+    """How long the standard tests of each suite take, and how long its other tests take."""
     lines = (directory / "helpers/data/suite-seconds.txt").read_text().splitlines()
     rows = (line.split() for line in lines if line and not line.startswith("#"))
     listed = {name: (int(standard), int(slow)) for standard, slow, name in rows}
     if unknown := sorted(listed.keys() - suites.keys()):
         sys.exit(f"suite-seconds.txt lists suites that do not exist: {' '.join(unknown)}")
     seconds = {name: listed.get(name, (USUAL_SECONDS, USUAL_SECONDS)) for name in suites}
-    slow = [(name, seconds[name][1] or USUAL_SECONDS) for name, tests in suites.items() if any("slow" in tags for tags in tests)]
-    return {name: seconds[name][0] for name in suites}, dict(sorted(slow, key=lambda pair: -pair[1]))
+    return {name: seconds[name][0] for name in suites}, {name: seconds[name][1] for name in suites}
+
+
+def longest_slow_suites(suites: dict[str, list[Tags]], seconds: dict[str, int]) -> dict[str, int]:
+    """The seconds of each suite that has slow tests, the longest first."""
+    slow = [(name, seconds[name] or USUAL_SECONDS) for name, tests in suites.items() if any("slow" in tags for tags in tests)]
+    return dict(sorted(slow, key=lambda pair: -pair[1]))
 
 
 def divide(seconds: dict[str, int]) -> dict[str, list[str]]:
@@ -108,11 +113,13 @@ def fits(tags: Tags, wanted: list[str]) -> bool:
 def select(parts: list[str], directory: Path) -> Iterator[Choice]:
     """Yields each suite that has tests to run, with its filters and those tests. Long suites come first, so that none ends alone."""
     suites = read_suites(directory)
-    standard_seconds, slow_seconds = read_seconds(directory, suites)
+    standard_seconds, other_seconds = read_seconds(directory, suites)
+    slow_seconds = longest_slow_suites(suites, other_seconds)
     slow_suites = {"all": list(slow_seconds), **divide(slow_seconds)}
     slow = {name: slow_seconds[name] for part in parts for name in slow_suites.get(part, [])}
     has_standard = "standard" in parts or "all" in parts
-    for name in sorted(suites, key=lambda name: -slow.get(name, 0) - has_standard * standard_seconds[name]):
+    extra_seconds = other_seconds | slow if "all" in parts else slow
+    for name in sorted(suites, key=lambda name: -extra_seconds.get(name, 0) - has_standard * standard_seconds[name]):
         lists = filters(parts, suites[name], name in slow)
         if tests := [tags for tags in suites[name] if any(fits(tags, wanted) for wanted in lists)]:
             yield name, lists, tests
