@@ -44,13 +44,18 @@ package struct PackingSelection {
 
   /// Looks for compressed values that decompressing `values/` has not reached.
   ///
-  /// The node moves files from `refused/` to `joining/`, and from there or from `staging/` to `values/`. The
-  /// directories are searched in that order, so that a moving file is not missed.
+  /// Files move in both directions between `joining/` and `refused/`, and from `joining/` and `staging/` to `values/`.
+  /// Each destination is searched after its source, so that a file that moves during the search is not missed.
   func findRemainder() throws(SystemError) -> PackedRemainder? {
+    if try hasJoiningValues() { return .joining }
     if try hasSelectedValue(in: StoreName.refused) { return .refused }
-    if try !root.directory.groups(in: StoreName.joining).isEmpty { return .joining }
+    if try hasJoiningValues() { return .joining }
     if try hasStagedValue() { return .arriving }
     return try hasSelectedValue(in: StoreName.values) ? .arriving : nil
+  }
+
+  private func hasJoiningValues() throws(SystemError) -> Bool {
+    try !root.directory.groups(in: StoreName.joining).isEmpty
   }
 
   private func hasSelectedValue(in shelf: String) throws(SystemError) -> Bool {
