@@ -1,7 +1,7 @@
 import KVCore
+import KVLinux
 import KVStore
 import SimulationSupport
-import Synchronization
 
 extension Story {
   /// Most or all hosts are restored from backups.
@@ -87,29 +87,28 @@ extension NodeWorld {
     try await readAtRest()
   }
 
-  /// A restored host sets a packed file aside, and takes it back through `staging/`. Its disk hangs when the file has
-  /// reached `directory`, and `kvctl compress --undo` runs meanwhile.
+  /// A restored host sets a packed file aside, and takes it back through `staging/`. Its disk hangs after each rename,
+  /// so that `kvctl compress --undo` can run while the file is in `directory`.
   fileprivate func unpackAfterRestore(whileFileIsIn directory: String) async throws {
-    final class Arrival: Sendable { let isReached = Atomic(false) }
     let host = try await storeAtRest()[2]
     await pack(host, .pack(storedBeforeNanoseconds: .max))
-    let image = host.dataDisk.image
+    let packed = try required(storyCopies().first(where: host.dataDisk.holds))
+    let (image, packedBytes) = (host.dataDisk.image, try required(File.status(ofPath: packed.path)).byteCount)
     host.kill()
     try await startAll()
     _ = try await awaitRest()
     host.replaceDisk(by: image)
-    let valuePath = try DiskImage.path(of: Key(Keys.name(Self.storyKey).utf8))
-    let source = try required(image.inode(at: directory == StoreName.aside ? valuePath.dropLast() : [StoreName.aside]))
-    let arrival = Arrival()
+    try await host.start()
     host.dataDisk.fail { call in
-      if call.kind == .rename, call.inode == source, !arrival.isReached.exchange(true, ordering: .relaxed) {
-        host.startHangingStoringDisks(for: 2)
-      }
+      if call.kind == .rename { host.startHangingStoringDisks(for: 0.5) }
       return false
     }
-    try await host.start()
-    try await reach("the file is in \(directory)/", pauseSeconds: 0.05) { arrival.isReached.load(ordering: .relaxed) }
+    try await reach("the packed file is in \(directory)/", pauseSeconds: 0.05) {
+      let place = try Directory(path: "\(host.dataDisk.path)/\(directory)")
+      return try place.names().contains { try place.status(of: $0)?.byteCount == packedBytes }
+    }
     await pack(host, .unpack)
+    host.dataDisk.fail(count: 0) { _ in false }
     try await readAtRest()
   }
 
