@@ -10,12 +10,14 @@ extension NodeWorld {
   /// Writes are slowed once a backlog has grown for five minutes, or for a tenth of that in the small geometry.
   private static var endSeconds: Double { 45 + Geometry.period(seconds: 300).inSeconds }
 
+  /// With disks or parts a write takes so many messages that most writes would meet a late one.
+  private var needsSteadyNetwork: Bool { setting.has(.disks) || setting.has(.parts) }
+
   /// A client stores one new key after another.
   func liveWithSickHost() async throws {
     let members = driver.draw { $0.shuffled(administrator.members) }
     let (sick, asked, value) = (members[0], members[1], Values.bytes(of: 2))
-    // With disks or parts a write takes so many messages that most writes would meet a late one.
-    if setting.has(.disks) || setting.has(.parts) { network.steady() }
+    if needsSteadyNetwork { network.steady() }
     // The hosts remember the times that they measured during the earlier faults, and would go by those.
     await pause(Self.speedMemorySeconds)
     // With the usual retention, the collectors would read all these values from the slow disk each second.
@@ -63,6 +65,9 @@ extension NodeWorld {
     var (isNamed, isSlowed) = (false, false)
     while driver.seconds - begun < Self.endSeconds, !isSlowed {
       let (key, start) = ("sick\(keys.count)", driver.seconds)
+      // The slow disk allows only a few writes in the time in which it must be noticed. If one of them met a late
+      // message, a healthy host would seem about as slow, and the node would be right not to blame either.
+      network.steady(needsSteadyNetwork || start - begun < Self.noticeSeconds)
       let text = try await insist("GET", "\(key)?owners", at: asked).text
       guard owners.allSatisfy({ text.contains("\"\($0)\"") }) else {
         keys.append("")
@@ -80,6 +85,7 @@ extension NodeWorld {
         isSlowed = await reports(.writesSlowed, host)
       }
     }
+    network.steady(needsSteadyNetwork)
     try checkSpared(durations)
     guard isNamed else { throw Violation("the slow disk is not named") }
     guard isSlowed else { throw Violation("a slow disk falls behind without limit") }
