@@ -555,31 +555,23 @@ is_stored() { [[ $(curl --silent "$(url 2 "$1")") == "$2" ]]; }
   assert_equal 204 "$(http --http1.0 -T one "$(url 1 "$other")")"
 }
 
-# abort_upload KEY CURL-ARGUMENT...: kills curl once an owner has a part of a value, and waits until all hosts have dropped it.
+# abort_upload KEY CURL-ARGUMENT...: kills curl once the owner has a part of a value, and waits until all hosts have dropped it.
 # --max-time would not do: curl may take it for the end of its input, and send the last chunk.
 abort_upload() {
-  local curl status=0
+  local owner curl status=0
+  owner=$(owner_of "$1")
   mkfifo input
   curl --silent --upload-file - "$(url 1 "$1")" "${@:2}" <input 3>&- &
   curl=$!
   {
     head -c 3000000 /dev/urandom
-    # An owner that counts as slow may be left out of the upload.
-    eventually 30 any_host_has_staged 2000000
+    eventually 30 has_staged "$owner" 2000000
     kill -KILL "$curl"
     wait "$curl" || status=$?
   } >input
   rm input
   assert_equal 137 "$status"
   eventually 10 staging_is_empty '?'
-}
-
-any_host_has_staged() {
-  local node
-  for node in "${HOSTS[@]}"; do
-    if has_staged "$node" "$1"; then return; fi
-  done
-  return 1
 }
 
 # bats test_tags=smoke
@@ -597,6 +589,8 @@ any_host_has_staged() {
     assert_equal 200 "$(http "$(url 4 "$key-replaced")")"
     cmp old body
   done
+  eventually 10 staging_is_empty 1
+  eventually 10 staging_is_empty 4
 }
 
 @test "an upload whose client half-closes too early commits nothing" {
