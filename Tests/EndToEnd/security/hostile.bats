@@ -83,8 +83,6 @@ memory_stays_below() {
   ((mib < $2))
 }
 
-has_returned_memory() { (($(memory_mib "$1") < 100)); }
-
 connections() { ss -Htn state established "src 127.0.0.$1:7776" | wc -l; }
 has_connections() { (($(connections "$1") >= $2)); }
 has_at_most_connections() { (($(connections "$1") <= $2)); }
@@ -263,7 +261,7 @@ EOF
   assert_equal "$large" "$(put 1 "$large" large)"
   for manner in get put; do
     # The memory that the earlier crowd has freed returns to the system within 30 seconds, and must not count for this one.
-    for node in 1 2; do eventually 90 has_returned_memory $node; done
+    for node in 1 2; do eventually 90 memory_stays_below $node 100; done
     # Through the relay.
     crowd "$count" $manner "$large"
     serves_others 1 2
