@@ -2,14 +2,16 @@
 # Clusters of four nodes on 127.0.0.1…4:7776, for the tests and the demonstration. To be sourced.
 #
 # KVNODE is the binary. CLUSTER is a directory; node N has in it its configuration (nodeN.conf and drop-ins), its
-# data (nodeN/), what it wrote (nodeN.log) and its process (nodeN.pid). NODE_START_SECONDS_MAX is how long one may take to
-# serve, where that is more than 30.
+# data (nodeN/), what it wrote (nodeN.log) and its process (nodeN.pid).
 #
 # bats notes the call stack before each command, which takes longer than most commands. `local - && set +T` spares that to all that a
 # function calls; a failure there is reported at the call.
 
 readonly PORT=7776
 readonly NODES=(1 2 3 4)
+# This only ends the wait for a node that hangs. Four nodes of a debug build can need ten processor seconds to start, and on a busy
+# machine they share a fraction of one processor.
+readonly NODE_START_SECONDS_MAX=180
 
 node_address() { echo "127.0.0.$1"; }
 
@@ -70,7 +72,7 @@ start_cluster() {
 }
 
 await_node() {
-  local deadline=$((SECONDS + ${NODE_START_SECONDS_MAX:-30}))
+  local deadline=$((SECONDS + NODE_START_SECONDS_MAX))
   until node_answers "$1"; do
     if node_is_gone "$1" || ((SECONDS >= deadline)); then
       echo "node$1 does not serve; it wrote:" >&2

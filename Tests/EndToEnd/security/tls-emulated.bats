@@ -12,7 +12,7 @@ setup() { [[ -n ${KVNODE_LONG-} ]] || skip "KVNODE_LONG is not set"; }
 # run_emulated SUITE: also its tests may open as many files as they like there.
 run_emulated() {
   # bats has put programs of its own ahead of what users call by the same name.
-  run "$HELPERS/fakes/debian-kernel" env KVNODE="$(realpath "$KVNODE")" BATS_TEST_TIMEOUT=900 NODE_START_SECONDS_MAX=180 \
+  run "$HELPERS/fakes/debian-kernel" env KVNODE="$(realpath "$KVNODE")" BATS_TEST_TIMEOUT=900 \
     bash -c 'ulimit -n 200000 && exec "$@"' _ "$BATS_ROOT/bin/bats" --formatter tap "$REPOSITORY/Tests/EndToEnd/$1.bats"
   echo "$output"
   assert_equal 0 "$status"
