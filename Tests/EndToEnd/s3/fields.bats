@@ -21,7 +21,11 @@ setup() {
   await_cluster
 }
 
-teardown() { kill_started; }
+teardown() {
+  # A writer that a failed test left running would overwrite the object of the next test.
+  touch "$BATS_TEST_TMPDIR/enough"
+  kill_started
+}
 
 # store_large: an object that has come in parts, `fields/large`, made of the file `value`. `files` are its copies, the first owner's first.
 store_large() {
@@ -143,19 +147,30 @@ described() {
 
 has_acknowledged() { (($(cat acknowledged) >= $1)); }
 
+# write_date CURL-ARGUMENT...: replaces the object.
+write_date() {
+  date >value
+  s3_curl --header 'x-amz-content-sha256: UNSIGNED-PAYLOAD' "$@" --upload-file value "$ENDPOINT/fields/large"
+}
+
+# repeat_if_overtaken COMMAND...: with several copies, a write that another one overtakes gets 503 with an unknown outcome. This repeats
+# such a write up to twice, as S3 clients do. Any other error fails at once.
+repeat_if_overtaken() {
+  local answer
+  for _ in 1 2 3; do
+    if answer=$("$@" --no-fail --fail-with-body); then return; fi
+    echo "$answer"
+    if ((COPIES == 1)) || [[ $answer != *'not known whether it was done'* ]]; then break; fi
+  done
+  return 1
+}
+
 # bats test_tags=slow
 @test "an object gets its tags although others write it all the time" {
-  echo value >value
-  write() { s3_curl --header 'x-amz-content-sha256: UNSIGNED-PAYLOAD' --upload-file value "$ENDPOINT/fields/large"; }
-  write
-  until [[ -e stop ]]; do
-    date >value
-    write || touch failed
-  done &
-  for count in {1..40}; do tag $((count % 4 + 1)) "$count"; done
-  touch stop
-  wait $!
-  [[ ! -e failed ]]
+  write_date
+  start_writer 1 repeat_if_overtaken write_date
+  for count in {1..40}; do repeat_if_overtaken tag $((count % 4 + 1)) "$count"; done
+  stop_writers
   tag 1 last
   assert_equal 'last last' "$(tags)"
 }
