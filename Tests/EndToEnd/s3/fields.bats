@@ -167,7 +167,7 @@ repeat_if_overtaken() {
 
 # bats test_tags=slow
 @test "an object gets its tags although others write it all the time" {
-  write_date
+  write_date --show-error
   start_writer 1 repeat_if_overtaken write_date
   for count in {1..40}; do repeat_if_overtaken tag $((count % 4 + 1)) "$count"; done
   stop_writers
