@@ -197,7 +197,7 @@ integrate() {
   local turn='echo "built: ${KVNODE_AB8B73A0-}."'
   unset KVNODE_AB8B73A0
   mkdir -p scripts
-  install <(printf '#!/bin/sh\nmkdir -p "$2"\necho "$1" >>builds\ntest -e works\n') scripts/build-commit
+  install <(printf '#!/bin/sh\nmkdir -p "$2"\necho "$1" >>builds\ntest -e works && cp "$0" "$2/kvnode"\n') scripts/build-commit
   run -0 integrate 8 true "$turn"
   assert_matches 'built: \.' "$output"
   touch works
@@ -206,6 +206,14 @@ integrate() {
     assert_matches 'built: /.*/earlier/ab8b73a0/kvnode\.' "$output"
   done
   assert_equal 'ab8b73a0 ab8b73a0' "$(xargs <builds)"
+}
+
+# shellcheck disable=SC2016 # For the scripts.
+@test "an upgrade's turn builds the release again if an interrupted build has left its directory without the program" {
+  unset KVNODE_AB8B73A0
+  mkdir -p scripts kept/earlier/ab8b73a0
+  install <(printf '#!/bin/sh\nmkdir -p "$2"\ncp "$0" "$2/kvnode"\n') scripts/build-commit
+  run -0 integrate 8 true '[ "$1" != --upgrade ] || test -x "$KVNODE_AB8B73A0"'
 }
 
 @test "continuous integration fails if any part does" {
