@@ -142,7 +142,7 @@ teardown() { end_backups; }
   around_copy 'disk?' 'real --exclude="*precious05" "$@"'
   refused 1 'has [0-9]+ files .*, but the snapshot had' backup vault --keep 1
   has_no_snapshots
-  around_copy disk2 'touch waiting; until [[ -e go ]]; do sleep 0.1; done'
+  around_copy disk2 'touch waiting; until [[ -e go ]] || ((SECONDS > 900)); do sleep 0.1; done'
   "$KVCTL" backup vault --keep 1 --config "$CLUSTER/node1.conf" 3>&- &
   pid=$!
   eventually 60 test -e waiting
