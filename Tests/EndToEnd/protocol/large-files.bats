@@ -126,8 +126,8 @@ assert_requests() {
   gives 3 named/larger larger
 }
 
-# upload_with_page FOLDER FILE...: uploads one file after the other.
-upload_with_page() { timeout 600 /usr/bin/python3 "$HELPERS/clients/page_files.py" uploading "http://127.0.0.5:7776/$1/" "${@:2}" 3>&-; }
+# drive_page uploading|uploading_fast FOLDER FILE...: uploads one file after the other.
+drive_page() { timeout 600 /usr/bin/python3 "$HELPERS/clients/page_files.py" "$1" "http://127.0.0.5:7776/$2/" "${@:3}" 3>&-; }
 
 # The page deletes a finished upload without waiting for the response.
 assert_page_requests() { assert_equal "$1" "$(grep -v DELETE requests | xargs)"; }
@@ -135,7 +135,7 @@ assert_page_requests() { assert_equal "$1" "$(grep -v DELETE requests | xargs)";
 # bats test_tags=slow,needs:chromium
 @test "the page sends a file as one PUT over a fast link" {
   start_link none
-  upload_with_page page-fast one
+  drive_page uploading_fast page-fast one
   assert_page_requests PUT
   gives 2 page-fast/one one
   timeout 600 /usr/bin/python3 "$HELPERS/clients/page_files.py" forecasts 3>&-
@@ -144,7 +144,7 @@ assert_page_requests() { assert_equal "$1" "$(grep -v DELETE requests | xargs)";
 # bats test_tags=slow,needs:chromium
 @test "the page abandons a slow PUT, and tries none for the next file" {
   start_link crawl
-  upload_with_page page-slow one two
+  drive_page uploading page-slow one two
   assert_page_requests 'PUT POST PATCH POST PATCH'
   for name in one two; do gives 2 "page-slow/$name" "$FILE"; done
 }
@@ -152,7 +152,7 @@ assert_page_requests() { assert_equal "$1" "$(grep -v DELETE requests | xargs)";
 # bats test_tags=slow,needs:chromium
 @test "the page recognises the value of a PUT whose response was lost" {
   start_link mute
-  upload_with_page page-mute one
+  drive_page uploading_fast page-mute one
   assert_page_requests 'PUT POST PATCH'
   gives 2 page-mute/one one
 }

@@ -271,10 +271,16 @@ def forecasts():
         assert abandons((60, 1), (61, 100)) == [False, False]
 
 
-def uploading(folder, *paths):
+def uploading_fast(folder, *paths):
+    """The page's clock runs a thousand times slower, so that the page measures a fast link however busy the machine is."""
+    uploading(folder, *paths, clock_rate=0.001)
+
+
+def uploading(folder, *paths, clock_rate=1):
     """Large files arrive one after the other, without a click."""
     with Browser(folder) as page:
         page.until("the page", lambda: page.all("#files"))
+        page.run("const [now, rate] = [performance.now.bind(performance), arguments[0]]; performance.now = () => now() * rate", clock_rate)
         for count, path in enumerate(paths, 1):
             page.all("#files")[0].send_keys(os.path.abspath(path))
             while "%d of %d file" % (count, count) not in (shown := page.text("#uploads-sum")):

@@ -8,6 +8,8 @@ FAULT is one of:
   mute    the first PUT reaches the node, but the client gets 503 in place of the final response, as if the outcome were unknown
   outage  the first PUT is cut in its body, and the next two connections are closed at once, as if the node were restarting
 
+The link holds in memory what the node has not read yet, so the rate that a client measures does not depend on how busy the nodes are.
+
 LOG is created once the link listens, and gets the method of each request that writes.
 """
 import contextlib
@@ -16,6 +18,7 @@ import socket
 import sys
 import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 PORT = 7776
@@ -55,15 +58,15 @@ class Connection:
     def serve(self) -> None:
         responses = threading.Thread(target=self.forward_responses, daemon=True)
         responses.start()
-        with contextlib.suppress(OSError):
-            self.forward_requests()
+        with ThreadPoolExecutor(max_workers=1) as sender, contextlib.suppress(OSError):
+            self.forward_requests(sender)
         with contextlib.suppress(OSError):
             self.node.shutdown(socket.SHUT_WR)
         responses.join()
         self.client.close()
         self.node.close()
 
-    def forward_requests(self) -> None:
+    def forward_requests(self, sender: ThreadPoolExecutor) -> None:
         while data := self.client.recv(PIECE_BYTES):
             if request := WRITING_REQUEST.match(data):
                 method = request[1].decode()
@@ -75,7 +78,7 @@ class Connection:
                 return
             elif self.fault in ("slow", "crawl"):
                 time.sleep(len(data) / SLOW_BYTES_PER_SECOND)
-            self.node.sendall(data)
+            sender.submit(self.node.sendall, data)
 
     def forward_responses(self) -> None:
         with contextlib.suppress(OSError):
@@ -92,8 +95,9 @@ def main() -> None:
     address, upstream, fault, log = sys.argv[1:]
     link = Link(upstream, fault, Path(log))
     with socket.create_server((address, PORT)) as server:
-        # A large buffer would hide the link's rate, and take long to drain.
-        server.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 2 * PIECE_BYTES)
+        if fault != "none":
+            # A large buffer would hide the link's rate, and take long to drain.
+            server.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 2 * PIECE_BYTES)
         link.log.write_text("", encoding="ascii")
         while True:
             client = server.accept()[0]
