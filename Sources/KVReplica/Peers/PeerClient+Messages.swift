@@ -67,7 +67,7 @@ extension PeerClient {
     let head = messageHead(body, to: peer, cluster)
     let answer: [UInt8]
     do throws(ExchangeError) {
-      var connection = try await link.connect(isRepeatable: true)
+      var connection = try await link.connectForMessage()
       connection.answerTimeout = request.timeout(cluster.limits)
       answer = try await link.text(head, body, bytesMax: PeerResponse.writtenBytesMax, over: connection)
       metrics.recordReachability(of: peer.name, true)
@@ -139,7 +139,7 @@ extension PeerClient {
     -> PeerConnection?
   {
     do throws(ExchangeError) {
-      var connection = try await link.connect(isRepeatable: true)
+      var connection = try await link.connectForMessage()
       connection.answerTimeout = min(Self.continueTimeout, cluster.limits.connectTimeout)
       guard try await link.ask(head, &connection).status == 100 else { return nil }
       return connection

@@ -9,6 +9,7 @@ import KVWire
 /// peers fail.
 package final class PeerClient: Sendable {
   package let pool: PeerPool
+  let handshakes: HandshakeTurns
   package let local: LocalPort
   package let calls: LocalCalls
   package let watch: PeerWatch
@@ -47,6 +48,7 @@ package final class PeerClient: Sendable {
     (pool, local, slow, self.ownName) = (
       host?.pool ?? PeerPool(), host?.local ?? LocalPort(), host?.slow ?? SlowPeers(), ownName
     )
+    handshakes = host?.handshakes ?? HandshakeTurns()
     calls = host?.calls ?? LocalCalls(backgroundTasks, handlers: localHandlers)
     (self.secret, self.tls, self.dial, self.topology) = (secret, tls, dial, topology)
     self.watch = watch

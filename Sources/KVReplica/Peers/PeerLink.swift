@@ -28,12 +28,25 @@ package struct PeerLink: Sendable {
   /// turn out to be dead. Fails at once if the peer is suspect.
   nonisolated(nonsending) package func connect(isRepeatable: Bool) async throws(ExchangeError) -> PeerConnection {
     try checkNotSuspect()
-    if isRepeatable, var stream = pool.borrow(peer.address, tls: isLocal ? nil : peers.tls()) {
-      // The connection may have been opened for a request with a different timeout.
-      stream.idleTimeout = limits.idleTimeout
-      return connection(stream, isReused: true)
-    }
+    if isRepeatable, let pooled = borrowConnection() { return pooled }
     return try await openConnection()
+  }
+
+  /// Returns a connection for a message, which is short and can be repeated.
+  ///
+  /// A TLS handshake costs the peer much more than a message. If each message to a late peer opened a connection, the
+  /// handshakes would make that peer later still. So messages take turns, and most find a pooled connection by then.
+  nonisolated(nonsending) func connectForMessage() async throws(ExchangeError) -> PeerConnection {
+    try checkNotSuspect()
+    if let pooled = borrowConnection() { return pooled }
+    guard !isLocal, peers.tls() != nil else { return try await openConnection() }
+    let started = Instant.now
+    // The wait is limited, so that a lost packet or a long round trip only delays the other messages. It counts towards
+    // the connect timeout, so that a dead peer is detected no later.
+    let hasTurn = await peers.handshakes.acquire(peer.address, until: started.advanced(by: limits.connectTimeout / 3))
+    defer { if hasTurn { peers.handshakes.release(peer.address) } }
+    if let pooled = borrowConnection() { return pooled }
+    return try await openConnection(since: started)
   }
 
   func checkNotSuspect() throws(ExchangeError) {
@@ -183,8 +196,15 @@ package struct PeerLink: Sendable {
       signing: isLocal ? nil : peers.signing(for: peer))
   }
 
-  private func openConnection() async throws(ExchangeError) -> PeerConnection {
-    let started = Instant.now
+  private func borrowConnection() -> PeerConnection? {
+    guard var stream = pool.borrow(peer.address, tls: isLocal ? nil : peers.tls()) else { return nil }
+    // The connection may have been opened for a request with a different timeout.
+    stream.idleTimeout = limits.idleTimeout
+    return connection(stream, isReused: true)
+  }
+
+  /// Opens a connection within the connect timeout, which counts from `started`.
+  private func openConnection(since started: Instant = .now) async throws(ExchangeError) -> PeerConnection {
     let reason: String
     var (isAccepted, isSilent) = (false, false)
     do {
