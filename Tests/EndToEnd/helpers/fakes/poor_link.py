@@ -8,7 +8,7 @@ FAULT is one of:
   mute    the first PUT reaches the node, but the client gets 503 in place of the final response, as if the outcome were unknown
   outage  the first PUT is cut in its body, and the next two connections are closed at once, as if the node were restarting
 
-The link holds in memory what the node has not read yet, so the rate that a client measures does not depend on how busy the nodes are.
+The link buffers up to 256 MiB that the node has not read yet, so the rate that a client measures does not depend on how busy the nodes are.
 
 LOG is created once the link listens, and gets the method of each request that writes.
 """
@@ -18,11 +18,13 @@ import socket
 import sys
 import threading
 import time
-from concurrent.futures import ThreadPoolExecutor
+from collections import deque
+from concurrent.futures import Future, ThreadPoolExecutor
 from pathlib import Path
 
 PORT = 7776
 PIECE_BYTES = 1 << 16
+BUFFERED_PIECES_MAX = 4096
 SLOW_BYTES_PER_SECOND = 2 << 20
 WRITING_REQUEST = re.compile(rb"(PUT|POST|PATCH|DELETE) /\S* HTTP/1\.1\r\n")
 # kvctl and the page check their permission with a PUT whose condition never holds. Such a PUT is ignored.
@@ -67,6 +69,7 @@ class Connection:
         self.node.close()
 
     def forward_requests(self, sender: ThreadPoolExecutor) -> None:
+        sends: deque[Future[None]] = deque()
         while data := self.client.recv(PIECE_BYTES):
             if request := WRITING_REQUEST.match(data):
                 method = request[1].decode()
@@ -78,7 +81,10 @@ class Connection:
                 return
             elif self.fault in ("slow", "crawl"):
                 time.sleep(len(data) / SLOW_BYTES_PER_SECOND)
-            sender.submit(self.node.sendall, data)
+            sends.append(sender.submit(self.node.sendall, data))
+            # result() waits while the buffer is full, and raises the error of a failed send.
+            while sends and (sends[0].done() or len(sends) >= BUFFERED_PIECES_MAX):
+                sends.popleft().result()
 
     def forward_responses(self) -> None:
         with contextlib.suppress(OSError):
