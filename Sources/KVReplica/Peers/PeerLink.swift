@@ -133,6 +133,9 @@ package struct PeerLink: Sendable {
       throw recordFailure(error)
     }
     guard answer.status == 200 else {
+      // A host gives this status for as long as one of its disks is out of service. Other refusals may concern the
+      // connection itself, such as the certificate with which it was opened.
+      if answer.status == 503 { release(connection) }
       throw recordFailure(
         .refused, PeerProtocol.failure(status: answer.status, answer.fields, text: text[...], from: peer))
     }

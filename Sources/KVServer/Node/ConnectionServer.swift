@@ -189,7 +189,12 @@ final class ConnectionServer: Sendable {
     await requestLog.exchange(RequestLabels(arrival, .own(.standalone), .anonymous), of: &client) {
       client throws(ExchangeError) in
       _ = try await admit(request, from: .anonymous, host, &client)
-      let visit = try DiskRequestGuard(to: disks[number], number: number, host, about: request.subject)
+      let addressed = disks[number]
+      if addressed == nil, case .message = request, !client.body.awaitsContinue {
+        // An unread message would close the connection, so that each refusal would cost both hosts a TLS handshake.
+        _ = try await client.body.receiveMessage(request, client.credentials?.signature)
+      }
+      let visit = try DiskRequestGuard(to: addressed, number: number, host, about: request.subject)
       defer { withExtendedLifetime(visit) {} }
       let (disk, cluster, signature) = (visit.disk, visit.disk.files.current.value, client.credentials?.signature)
       do throws(ExchangeError) {

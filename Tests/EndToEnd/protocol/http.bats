@@ -712,6 +712,16 @@ abort_upload() {
 }
 
 # bats test_tags=only:by-hand
+@test "a message to a disk that is out of service gets 503, and its connection stays open" {
+  if [[ ${KVNODE_TLS-} ]]; then skip "where certificates tell who is a node, no stranger gets so far"; fi
+  local mark=(-H 'Kvnode-Relayed-By: node2' -H "Kvnode-Peers: $(fingerprint 1)" -H 'Kvnode-Disk: 1')
+  run curl --silent "${mark[@]}" --data x --write-out '%{http_code} %{num_connects}\n' \
+    --output first "$(url 1 '?message')" --output second "$(url 1 '?message')"
+  assert_equal $'503 1\n503 0' "$output"
+  assert_equal 'MESSAGE: the disk node1/1 is out of service' "$(cat second)"
+}
+
+# bats test_tags=only:by-hand
 @test "a download that breaks off is visible: the relay or the owner dies in its midst" {
   random_file value 60000000
   mkfifo fifo
