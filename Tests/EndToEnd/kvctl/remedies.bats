@@ -36,7 +36,7 @@ start_with_disks() {
   DISKS=$CLUSTER/mnt/node3
 }
 
-settle() { KVNODE_CONFIG=$CLUSTER/node1.conf timeout 700 "$KVCTL" status --wait; }
+settle() { KVNODE_CONFIG=$CLUSTER/node1.conf timeout 300 "$KVCTL" status --wait; }
 
 # The machine is off while a disk is taken out, and another one is put in if a mount point is given.
 swap_disk() {
