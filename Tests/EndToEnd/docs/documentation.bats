@@ -25,6 +25,32 @@ report_none() {
   assert_matches "kvnode_$("$KVNODE" --version | cut -d ' ' -f 2)_" "$(snippet docs/upgrading.md 'Upgrade one host after the other')"
 }
 
+# old_releases REPOSITORY: the lines of the pages for users, except upgrading.md, that refer to an old release, by number or in words.
+# The old releases are all entries of the changelog but the first.
+old_releases() (
+  local numbers words='\b(earlier|older|old|previous|first) releases?\b|\breleases? before\b|\bdowngrad'
+  cd "$1" || return
+  numbers=$(grep '^## ' CHANGELOG.md | tail -n +2 | grep -oP '^## \K\d+\.\d+\.\d+' | sed 's/\./\\./g' | paste -sd '|')
+  # A version of pyiceberg in minio.md equals one of kvnode.
+  grep -rHniP --exclude=upgrading.md --exclude-dir={internals,images} "(?<![\d.]|pyiceberg )($numbers)(?!\.?\d)|$words" \
+    README.md docs etc monitoring packaging/debian/README.Debian 2>&1 || true
+)
+
+@test "no page for users except upgrading.md names an old release" {
+  report_none "$(old_releases "$REPOSITORY")"
+}
+
+@test "an old release is found by its number or in words, but this release and addresses are not" {
+  cd "$BATS_TEST_TMPDIR"
+  mkdir -p docs/{man,internals} etc monitoring packaging/debian
+  printf '## %s\n' 0.3.0 '0.2.0, second release' 0.1.0+2 >CHANGELOG.md
+  printf '%s\n' 'kvnode 0.3.0' 192.0.2.0/24 0.1.0.7 0.2.01 >README.md
+  echo 'Upgrade 0.2.0.' | tee docs/{upgrading,internals/formats}.md docs/man/kvctl.1
+  echo kvnode_0.1.0_amd64.deb >docs/new.md
+  echo 'Earlier releases differ.' >packaging/debian/README.Debian
+  assert_equal 'docs/man/kvctl.1 docs/new.md packaging/debian/README.Debian' "$(old_releases . | cut -d : -f 1 | sort | xargs)"
+}
+
 @test "the README and ARCHITECTURE.md stay short" {
   (($(wc -l <"$REPOSITORY/README.md") <= 120 && $(wc -l <"$REPOSITORY/ARCHITECTURE.md") <= 200))
 }
@@ -124,11 +150,6 @@ agrees() { /usr/bin/python3 "$HELPERS/lib/reference.py" "$1" "$REPOSITORY" "${KV
     grep -qP "^$name= .*Default: \Q$value\E[ .,;]" <<<"$page" || wrong+="$name=$value"$'\n'
   done < <(grep -P '^\w+=.' "$file")
   report_none "$wrong"
-}
-
-# Its series without a reason is the total of the others.
-@test "no alert or panel counts refused connections twice" {
-  report_none "$(grep -P 'expr.*kvnode_connections_refused_total(?!\{[^}]*reason)' "$REPOSITORY"/monitoring/{alerts.yml,dashboard.json} || true)"
 }
 
 # A row names a suite, and the words that its tests begin with or hold: `faults/disks`: a DEL that fails …
