@@ -29,7 +29,7 @@ package enum XMLDocument {
     if let refusal = tree.refusal { throw refusal }
     guard status == XML_STATUS_OK, let root = tree.root else {
       let reason = XML_ErrorString(XML_GetErrorCode(parser)).map { String(cString: $0) } ?? "it is not well-formed"
-      throw XMLError("line \(XML_GetCurrentLineNumber(parser)): \(reason)")
+      throw XMLError("line \(cexpat_line_number(parser)): \(reason)")
     }
     return root
   }
