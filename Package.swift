@@ -1,10 +1,15 @@
-// swift-tools-version: 6.2
+// swift-tools-version: 6.3
 import PackageDescription
 
-let strict: [SwiftSetting] = [
-  .swiftLanguageMode(.v6),
-  .treatAllWarnings(as: .error),
-]
+/// The Debian package's build sets this variable to `allowed`. A release must still build after a library has deprecated a call.
+let warnings: [SwiftSetting] =
+  switch Context.environment["KVNODE_WARNINGS"] ?? "errors" {
+  case "errors": [.treatAllWarnings(as: .error)]
+  case "allowed": []
+  case let other: fatalError("KVNODE_WARNINGS=\(other): expected 'errors' or 'allowed'")
+  }
+
+let strict = [.swiftLanguageMode(.v6)] + warnings
 
 /// For all but KVLinux, which has the only unsafe code.
 let safe = strict + [.strictMemorySafety()]

@@ -7,8 +7,8 @@
 #            through each other, and are stopped again
 #
 # Without --demo: builds the packages into dist/, installs them with apt, starts the node (with systemd if that runs,
-# else in the background), stores a value and reads it back. Running it again is harmless. Both install with apt what
-# the build needs.
+# else in the background), stores a value and reads it back. Running it again is harmless. Both need Debian 12 or 13
+# with Swift 6.3 or later on PATH, and install with apt what else the build needs.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")"
 

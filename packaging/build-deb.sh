@@ -11,6 +11,8 @@
 #   KVNODE_SCRATCH_PATH   directory for Swift's build products; kept, so that the next build, also of another clone,
 #                         compiles only what differs. Needs rsync.
 #                         Default: a temporary one.
+#   KVNODE_WARNINGS       "errors" makes each warning of the compiler an error. Default: "allowed". After a change of
+#                         this setting, everything is compiled again.
 set -euo pipefail
 
 tree=$(cd "$(dirname "$0")/.." && pwd)

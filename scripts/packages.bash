@@ -1,6 +1,8 @@
 # shellcheck shell=bash
 # Installs Debian packages, for install.sh and test.sh. To be sourced.
 
+readonly SWIFT_VERSION_MIN=6.3
+
 # What building kvnode needs beside a Swift toolchain.
 # shellcheck disable=SC2034 # Used by whoever sources this file.
 readonly BUILD_PACKAGES=(
@@ -95,9 +97,17 @@ path_of_login() {
 }
 
 require_swift() {
+  local version problem
   find_builder
-  if as_builder sh -c 'command -v swift' >/dev/null; then return 0; fi
-  echo "swift is not on PATH${SUDO_USER:+, nor on that of $SUDO_USER}: install Swift 6.2 or later" >&2
-  echo "(https://www.swift.org/install/linux/debian/) and add its usr/bin to PATH" >&2
+  if ! as_builder sh -c 'command -v swift' >/dev/null; then
+    problem="swift is not on PATH${SUDO_USER:+, nor on that of $SUDO_USER}"
+  elif ! version=$(as_builder swift --version 2>&1) || [[ ! $version =~ Swift\ version\ ([0-9]+(\.[0-9]+)+) ]]; then
+    problem="'swift --version' reports no version (${version%%$'\n'*})"
+  elif dpkg --compare-versions "${BASH_REMATCH[1]}" lt "$SWIFT_VERSION_MIN"; then
+    problem="the swift on PATH is ${BASH_REMATCH[1]}"
+  else
+    return 0
+  fi
+  echo "kvnode needs Swift $SWIFT_VERSION_MIN or later, but $problem: see https://www.swift.org/install/linux/debian/" >&2
   return 1
 }

@@ -69,6 +69,20 @@ upgraded_from() {
   } | sort -u | xargs shellcheck --external-sources --severity warning
 }
 
+@test "warnings are errors, except in a package that a user builds" {
+  local setting
+  cp -r "$REPOSITORY/Package.swift" "$REPOSITORY/packaging/debian" .
+  install -D "$REPOSITORY/Sources/KVCore/Release/Version.swift" Sources/KVCore/Release/Version.swift
+  install -D <(printf '#!/bin/sh\nenv | grep ^KVNODE_WARNINGS=\n') scripts/swift-build
+  setting=$(env -u KVNODE_WARNINGS debian/rules --silent override_dh_auto_build)
+  assert_equal KVNODE_WARNINGS=allowed "$setting"
+  assert_equal KVNODE_WARNINGS=errors "$(KVNODE_WARNINGS=errors debian/rules --silent override_dh_auto_build)"
+  assert_equal "$(grep -cE 'swiftSettings: (safe|strict)' Package.swift)" \
+    "$(env -u KVNODE_WARNINGS swift package dump-package | grep -c treatAllWarnings)"
+  run -0 env "$setting" swift package dump-package
+  [[ $output == *KVCore* && $output != *treatAllWarnings* ]]
+}
+
 @test "the progress of a build names the targets that it compiles, and not those of another build" {
   local build progress compilers=()
   cp "$(type -P sh)" swift-frontend
