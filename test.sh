@@ -2,21 +2,23 @@
 # Builds kvnode and runs its tests. It prints a line for each step and suite, the output of what failed, what the steps cost, and
 # last the totals. If something failed, it keeps all logs in a directory that it names.
 #
-#   test.sh                    lint, the unit tests, and the end-to-end tests with the tag `smoke`, on a debug build
-#   test.sh --standard         the end-to-end tests without a tag, on the package
-#   test.sh --sixth 1…6        that sixth of the slow tests, and the tests that only need a further program; also after --standard
-#   test.sh --upgrade COMMIT   builds that earlier release, and runs the tests of upgrades from it
-#   test.sh --all              every test, and the simulation with new seeds
-#   test.sh --install          only installs the packages that all of these need
+#   test.sh                  lint, the unit tests, and the end-to-end tests with the tag `smoke`, on a debug build
+#   test.sh --standard       the end-to-end tests without a tag, on the package
+#   test.sh --all            every test, in parts. Records the result of each part, and runs only the parts that have not passed yet
+#   test.sh --part NAME...   runs and records these parts, also if they have passed before
+#   test.sh --list           shows each part with its result and the commit at which it ran
+#   test.sh --reset          forgets these results
+#   test.sh --install        only installs the packages that all of these need
 #
-# KVNODE_SETUP=readme|lone|by-hand   runs only the suites that have set-ups, in that one: smoke and standard tests by default
-# KVNODE_LONG=1                      implies --all by default. Loads and faults last longer, five machines are booted, earlier
-#                                    releases are built and upgraded, and more suites are repeated with encryption
-# KVNODE_SCRATCH_PATH=DIRECTORY      keeps the builds there
+# KVNODE_SETUP=readme|lone|by-hand   runs only the suites that have set-ups, in that one: smoke and standard tests by default.
+#                                    Such a run of a part is not recorded
+# KVNODE_LONG=1                      implies --all by default, with records of its own. Loads and faults last longer, five machines
+#                                    are booted, and more suites are repeated with encryption
+# KVNODE_SCRATCH_PATH=DIRECTORY      keeps the builds and the records there
 # KVNODE_DEB=FILE                    tests that package instead of building one. It must have been built in KVNODE_SCRATCH_PATH
 #
-# Needs Debian with a Swift toolchain on PATH, and port 7776 of 127.0.0.1…4 free. What else the chosen tests need is installed
-# with apt, as root or through sudo. Tests/README.md describes the tags and the set-ups.
+# Needs Debian 12 or 13 with Swift 6.3 or later on PATH, and port 7776 of 127.0.0.1…4 free. What else the chosen tests need is
+# installed with apt, as root or through sudo. Tests/README.md describes the parts, the tags and the set-ups.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")"
 
@@ -25,80 +27,98 @@ source Tests/EndToEnd/helpers/lib/needs.bash
 source Tests/Runner/costs.bash
 source Tests/Runner/unit.bash
 source Tests/Runner/suites.bash
+source Tests/Runner/mutants.bash
 
-export KVNODE_SCRATCH_PATH=${KVNODE_SCRATCH_PATH:-$PWD/.build-package}
+KVNODE_SCRATCH_PATH=$(realpath --canonicalize-missing "${KVNODE_SCRATCH_PATH:-.build-package}")
+export KVNODE_SCRATCH_PATH
+source Tests/Runner/parts.bash
+
+# The release from which package/upgrade.bats upgrades a cluster.
+readonly PREVIOUS_RELEASE=21cb3a9e
 
 passed=0 failed=0 skipped=0
-# The tests to run, as selection.py takes them; or `upgrade` or `install`.
-selection=
-# The commit of --upgrade.
-earlier=
 
 main() {
-  read_arguments "$@"
+  check_arguments "$@"
+  case ${1-} in
+    --list) list_parts ;;
+    --reset) rm -rf "$RECORDS" ;;
+    *) run "$@" ;;
+  esac
+}
+
+check_arguments() {
+  local part
+  case "$#:${1-}" in
+    0: | 1:--standard | 1:--all | 1:--list | 1:--reset | 1:--install) ;;
+    *:--part) if (($# == 1)); then refuse "--part needs a name; test.sh --list shows the parts"; fi ;;
+    *) refuse "unknown arguments: $*; usage: test.sh [--standard | --all | --part NAME... | --list | --reset | --install]" ;;
+  esac
+  if [[ ${1-} == --all && ${KVNODE_SETUP-} ]]; then refuse "--all chooses the set-ups itself; unset KVNODE_SETUP, or use --part"; fi
+  for part in "${@:2}"; do
+    if [[ $part == *' '* ]] || ! is_among "$part" "${PARTS[@]}"; then
+      refuse "no part is called '$part'; the parts are: ${PARTS[*]}"
+    fi
+  done
+}
+
+refuse() {
+  echo "test.sh: $1" >&2
+  exit 64
+}
+
+run() {
   require_swift
-  export PATH=$BUILD_PATH
-  if [[ $selection == install ]]; then
-    install_common_packages
-    return
-  fi
-  results=$(mktemp -d -t kvnode-test.XXXXXX)
+  # The package's build tolerates warnings unless it is told otherwise.
+  export PATH=$BUILD_PATH KVNODE_WARNINGS=errors
   # What runs beside this shell does not hear of Ctrl-C, nor of the end of this shell.
   trap 'trap "" TERM; kill 0; exit 130' INT TERM
-  prepare_tests
-  case $selection in
-    smoke) test_debug_build ;;
-    *) test_package ;;
-  esac
-  summarize
-}
-
-read_arguments() {
-  case "$#:$*" in
-    0:) selection=smoke${KVNODE_SETUP:++standard} ;;
-    1:--standard | 1:--all | 1:--install) selection=${1#--} ;;
-    '2:--sixth '[1-6]) selection=$2 ;;
-    '3:--standard --sixth '[1-6]) selection=standard+$3 ;;
-    '2:--upgrade '*) selection=upgrade earlier=$2 && check_earlier ;;
+  case ${1-} in
+    --install) install_common_packages ;;
+    --standard) run_tests standard ;;
+    --all) run_remaining_parts ;;
+    --part) run_parts "${@:2}" ;;
     *)
-      echo "test.sh: unknown arguments: $*; usage: test.sh [[--standard] [--sixth 1…6] | --upgrade COMMIT | --all | --install]" >&2
-      exit 64
+      if [[ ${KVNODE_SETUP-} ]]; then
+        run_tests smoke+standard
+      elif [[ ${KVNODE_LONG-} ]]; then
+        run_remaining_parts
+      else
+        run_tests smoke
+      fi
       ;;
   esac
-  if (($# == 0)) && [[ ${KVNODE_LONG-} ]]; then selection=all; fi
-  if [[ $selection != all && -z ${KVNODE_LONG-} ]]; then
-    # Only the full runs spend time on compressing the packages as they are shipped.
-    export DPKG_DEB_COMPRESSOR_LEVEL=0
-  fi
 }
 
-check_earlier() {
-  if ! grep -qF "@test \"from $earlier," Tests/EndToEnd/package/upgrade.bats; then
-    echo "test.sh: package/upgrade.bats has no upgrade from $earlier" >&2
-    exit 64
-  fi
-  if ! git cat-file -e "$earlier^{commit}" 2>/dev/null; then
-    printf 'skipped (1): the history does not have %s, as in a shallow clone\n0 passed, 0 failed, 1 skipped\n' "$earlier"
-    exit 0
-  fi
-}
-
-# Chooses the suites, and installs what they need. The output is not hidden, since sudo may ask for a password.
-prepare_tests() {
+# run_tests SELECTION: a selection of selection.py, or mutants-K.
+run_tests() {
+  results=$(mktemp -d -t kvnode-test.XXXXXX)
   announce "packages"
-  if [[ $selection == smoke ]]; then
+  # The output is not hidden, since sudo may ask for a password.
+  if [[ $1 == smoke || $1 == mutants-* ]]; then
     measured step "packages" install_smoke_packages
   else
     measured step "packages" install_common_packages
   fi
-  if [[ $selection == upgrade ]]; then select_upgrades "$earlier"; else select_suites "$selection"; fi
-  if [[ $selection == *[1-6] ]]; then $SELECTION describe "${selection#*+}"; fi
+  case $1 in
+    smoke) test_debug_build ;;
+    mutants-*) test_mutants "${1#mutants-}/${#MUTANT_PARTS[@]}" ;;
+    *) test_package "$1" ;;
+  esac
+  summarize
+}
+
+# prepare_suites SELECTION: chooses the suites, and installs what they need.
+prepare_suites() {
+  select_suites "$1"
+  if ((${#suites[@]} == 0)); then refuse "$1 has no test${KVNODE_SETUP:+ for the set-up $KVNODE_SETUP}"; fi
   if ((${#needs[@]} > 0)); then measured step "further packages" install_needed_packages "${needs[@]}"; fi
-  if [[ $selection != smoke ]]; then fetch_clients "$results" "${needs[@]}"; fi
+  if [[ $1 != smoke ]]; then fetch_clients "$results" "${needs[@]}"; fi
   prefer_fast_jq "$results"
 }
 
 test_debug_build() {
+  prepare_suites smoke
   test_units
   KVNODE=$(debug_programs)/kvnode
   export KVNODE
@@ -114,9 +134,11 @@ test_units() {
   run_unit_tests
 }
 
-# These tests run the programs as people install them, which are also several times as fast as a debug build.
+# test_package SELECTION. These tests run the programs as people install them, which are also several times as fast as a debug build.
 test_package() {
-  if [[ $selection == all && ! ${KVNODE_SETUP-} ]]; then test_units; fi
+  prepare_suites "$1"
+  # Only the part that examines the packages spends time on compressing them as they are shipped.
+  if [[ $1 != standard-hosts ]]; then export DPKG_DEB_COMPRESSOR_LEVEL=0; fi
   if [[ ${KVNODE_DEB-} ]]; then
     echo "== the package is $KVNODE_DEB"
   else
@@ -126,7 +148,7 @@ test_package() {
   fi
   unpack_programs
   export KVNODE_DEB KVNODE=$results/programs/kvnode KVNODE_SIMULATIONS=$KVNODE_SCRATCH_PATH/release
-  if [[ $earlier ]]; then build_earlier; fi
+  if [[ $1 == upgrade ]]; then provide_previous_release; fi
   announce "suites"
   run_suites
 }
@@ -138,11 +160,22 @@ unpack_programs() {
   mv "$results"/installed/usr/{sbin/kvnode,bin/kvctl} "$results/programs"
 }
 
-# The suites cannot fetch a build's dependencies, since they reach no other host. KVNODE_E0279C7A and the like may name a build already.
-build_earlier() {
-  if [[ -v KVNODE_${earlier^^} ]]; then return; fi
-  export "KVNODE_${earlier^^}=$results/$earlier/kvnode"
-  step "earlier release" scripts/build-commit "$earlier" "$results/$earlier"
+# The suites cannot fetch a build's dependencies, since they reach no other host. The variable may name a build already.
+provide_previous_release() {
+  local variable=KVNODE_${PREVIOUS_RELEASE^^} build=$KVNODE_SCRATCH_PATH/earlier/$PREVIOUS_RELEASE
+  if [[ ${!variable-} ]]; then return; fi
+  if [[ ! -x $build/kvnode ]]; then step "previous release" build_previous_release "$build"; fi
+  export "$variable=$build/kvnode"
+}
+
+# build_previous_release DIRECTORY: the directory gets its name last, so that an interrupted build is not used.
+build_previous_release() {
+  if ! git cat-file -e "$PREVIOUS_RELEASE^{commit}" 2>/dev/null; then
+    echo "the history does not have the commit $PREVIOUS_RELEASE; in a shallow clone, run: git fetch --unshallow"
+    return 1
+  fi
+  rm -rf "$1" "$1.partial"
+  scripts/build-commit "$PREVIOUS_RELEASE" "$1.partial" && mv "$1.partial" "$1"
 }
 
 # step NAME COMMAND...: runs a step without which the rest makes no sense, and shows its output only if it fails.

@@ -26,7 +26,7 @@ select_suites() {
   select_setups "$1"
   listed=$($SELECTION suites "$1")
   while read -r suite options; do
-    if [[ ${KVNODE_SETUP-} && ! -v runs[$suite] ]]; then continue; fi
+    if [[ ! $suite || (${KVNODE_SETUP-} && ! -v runs[$suite]) ]]; then continue; fi
     suites+=("$suite")
     filters[$suite]=$options
   done <<<"$listed"
@@ -42,12 +42,6 @@ select_setups() {
   while read -r suite run; do
     if [[ $suite ]]; then runs[$suite]+=$run$'\n'; fi
   done <<<"$listed"
-}
-
-# select_upgrades COMMIT
-select_upgrades() {
-  suites=(package/upgrade)
-  filters["package/upgrade"]="--filter $1"
 }
 
 run_suites() {
@@ -125,6 +119,8 @@ run_suite() {
   # A suite that cannot even be read, or a test that did not run, fails without a line of its own.
   if ((status != 0)) && ! grep -q '^not ok ' "$report"; then
     echo "not ok $1: the command ended with status $status" | tee --append "$report"
+  elif ! grep -qE '^(not )?ok ' "$report"; then
+    echo "ok 1 $1 # skip no test of $1 could run on this machine" >>"$report"
   fi
   echo "$told"
 }

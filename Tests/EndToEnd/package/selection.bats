@@ -8,26 +8,49 @@ setup() { cd "$BATS_TEST_TMPDIR" || return; }
 
 selection() { "$HELPERS/lib/selection.py" "$@"; }
 
-# slow_counts SELECTION: a line for each suite with slow tests in it, with their number.
-slow_counts() { selection describe "$1" | sed -n 1p | grep -oP '\S+ \(\d+\)'; }
+# The parts of test.sh --all that run end-to-end tests on the package, in their usual set-ups.
+package_parts() { "$REPOSITORY/test.sh" --list | cut -d ' ' -f 1 | grep -vE '^(unit-and-smoke|setup-.*|mutants-.*)$'; }
 
-@test "every slow test belongs to exactly one sixth" {
-  local sixth
-  assert_equal "$(slow_counts all | sort)" "$(for sixth in {1..6}; do slow_counts "$sixth"; done | sort)"
-  # bats itself finds no further one.
-  cd "$REPOSITORY/Tests/EndToEnd" || return
-  assert_equal "$(grep -l '_tags=.*slow' ./*/*.bats | xargs bats --count --filter-tags slow)" \
-    "$(selection describe all | awk 'NR == 1 { print $1 }')"
+# Copies all suites to `made` with empty tests, which bats reads much faster.
+copy_outlines() {
+  local file
+  (cd "$REPOSITORY/Tests/EndToEnd" && find . -name '*.bats') | while read -r file; do
+    mkdir -p "made/${file%/*}"
+    awk '/^ *# *bats / { print } /^ *@test / { print "@test \"" FNR "\" { :; }" }' "$REPOSITORY/Tests/EndToEnd/$file" >"made/$file"
+  done
 }
 
-@test "no sixth is expected to take a fifth longer than another" {
-  local sixth sums
-  mapfile -t sums < <(for sixth in {1..6}; do
-    slow_counts "$sixth" | awk 'NR == FNR { seconds[$3] = $2; next } { sum += (seconds[$1] ? seconds[$1] : 40) } END { print sum }' \
-      "$HELPERS/data/suite-seconds.txt" -
-  done | sort -n)
-  echo "${sums[*]}"
-  ((sums[0] > 0 && 5 * sums[5] < 6 * sums[0]))
+@test "bats counts as many tests in the parts of --all as there are in each folder" {
+  local part folder options files count
+  local -A counts
+  copy_outlines
+  for part in $(package_parts); do
+    # One run of bats for the suites of a folder that have the same options.
+    selection suites "$part" | awk '{ file = $1; sub("/[^ ]*", ""); files[$0] = files[$0] " made/" file ".bats" }
+      END { for (key in files) print key ";" files[key] }' >groups
+    while IFS=';' read -r options files; do
+      folder=${options%% *}
+      # shellcheck disable=SC2086 # One word an option or a file.
+      count=$(bats --count ${options#* } $files </dev/null)
+      counts[$folder]=$((${counts[$folder]-0} + count))
+    done <groups
+  done
+  for folder in made/*; do
+    assert_equal "$folder $(grep -r '^@test' "$folder" | wc -l)" "$folder ${counts[${folder#*/}]-0}"
+  done
+}
+
+# Four suites run at once on two cores, but those on booted machines run one after the other.
+@test "no part of --all is expected to take more than 25 minutes" {
+  local part seconds
+  for part in $(package_parts); do
+    seconds=$(selection suites "$part" | awk 'NR == FNR { standard[$3] = $1; slow[$3] = $2; next }
+      { time = !($1 in slow) ? 40 : (/ !smoke,/ ? standard[$1] : 0) + (/ (slow|!slow,needs:[^ ]*)( |$)/ ? slow[$1] : 0) }
+      { sum += $1 ~ /^machines/ ? time : time / 4; if (time > longest) longest = time }
+      END { printf "%d", (sum > longest ? sum : longest) }' "$HELPERS/data/suite-seconds.txt" -)
+    echo "$part: $seconds s"
+    ((seconds <= 25 * 60))
+  done
 }
 
 # write_suite NAME FILE-TAGS TEST=TAGS...
@@ -58,20 +81,17 @@ run_by_bats() {
   assert_equal plain "$(run_by_bats standard)"
   assert_equal 'main plain' "$(run_by_bats smoke+standard)"
   assert_equal '' "$(selection needs smoke+standard made)"
-  assert_equal 'go long long-fish page plain' "$(run_by_bats standard+1)"
-  assert_equal 'go long long-fish page' "$(run_by_bats 1)"
-  assert_equal 'chromium fish go' "$(selection needs 1 made)"
-  assert_equal 'go long-page page' "$(run_by_bats 2)"
-  assert_equal 'axe chromium go' "$(selection needs 2 made)"
-  assert_equal 'go page whole' "$(run_by_bats 3)"
-  assert_equal 'go long long-fish long-page main page plain seeds whole' "$(run_by_bats all)"
+  assert_equal 'go long long-fish long-page page whole' "$(run_by_bats slow)"
+  assert_equal 'axe chromium fish go' "$(selection needs slow made)"
+  assert_equal seeds "$(run_by_bats search)"
+  assert_equal 'go long long-fish long-page main page plain seeds whole' "$(run_by_bats smoke+standard+slow+search)"
 }
 
 @test "a test cannot be in two tiers" {
   local tags
   for tags in smoke,slow smoke,needs:go smoke,search search,slow; do
     write_suite a '' "test=$tags"
-    run -1 selection suites all made
+    run -1 selection suites standard made
     assert_matches 'topic/a has a test whose tags contradict each other' "$output"
   done
 }
@@ -81,15 +101,7 @@ run_by_bats() {
   write_suite b '' plain=
   printf '%s\n' '10 100 topic/a' '50 0 topic/b' >made/helpers/data/suite-seconds.txt
   assert_equal 'topic/b topic/a' "$(selection suites standard made | cut -d ' ' -f 1 | xargs)"
-  assert_equal 'topic/a topic/b' "$(selection suites standard+1 made | cut -d ' ' -f 1 | xargs)"
-}
-
-@test "a suite whose long tests need an earlier release is started first only when all tests run" {
-  write_suite a '' plain=
-  write_suite b '' plain=
-  printf '%s\n' '50 0 topic/a' '10 100 topic/b' >made/helpers/data/suite-seconds.txt
-  assert_equal 'topic/a topic/b' "$(selection suites standard+1 made | cut -d ' ' -f 1 | xargs)"
-  assert_equal 'topic/b topic/a' "$(selection suites all made | cut -d ' ' -f 1 | xargs)"
+  assert_equal 'topic/a topic/b' "$(selection suites standard+slow made | cut -d ' ' -f 1 | xargs)"
 }
 
 # run_in_setups: each test that bats runs, with its set-up.
@@ -130,11 +142,10 @@ run_on_machines() {
 @test "each suite on booted machines runs its own chosen tests, whichever others run with it" {
   write_suite a slow first=
   write_suite b '' plain= second=slow
-  write_suite c slow third=
-  assert_equal 'first plain' "$(run_on_machines standard+1)"
-  assert_equal 'plain second' "$(run_on_machines standard+2)"
-  assert_equal 'plain third' "$(run_on_machines standard+3)"
-  assert_equal 'first plain second third' "$(run_on_machines all)"
+  write_suite c needs:go third=
+  assert_equal plain "$(run_on_machines standard)"
+  assert_equal 'first second third' "$(run_on_machines slow)"
+  assert_equal 'first plain second third' "$(run_on_machines standard+slow)"
 }
 
 # installed_for PROGRAM...: the packages that test.sh would ask for.
@@ -145,7 +156,7 @@ installed_for() {
 
 @test "every program in a tag can be installed, and an unknown one is an error" {
   # shellcheck disable=SC2046 # One word a program.
-  run -0 installed_for $(selection needs all)
+  run -0 installed_for $(selection needs slow)
   assert_equal 'testssl.sh zsh varnish' "$(installed_for testssl varnishd axe zsh | xargs)"
   run -1 installed_for unknown
   assert_matches 'needs:unknown' "$output"
@@ -156,81 +167,65 @@ installed_for() {
   assert_equal 'a test that runs go must have the tag needs:go' "$output"
 }
 
-# integrate NUMBER SMOKE LATER [LINT [PACKAGE]]: runs .ci/run in a repository whose scripts run these commands. LATER is for each
-# run of tests after ./test.sh.
-integrate() {
-  export KVNODE_SCRATCH_PATH=$PWD/kept
-  mkdir -p .ci scripts packaging
-  cp "$REPOSITORY/.ci/run" .ci
-  printf '#!/bin/sh\ncase $*$KVNODE_SETUP in --install) ;; "") %s ;; *) echo "got $*$KVNODE_SETUP"; %s ;; esac\n' "$2" "$3" >test.sh
-  printf '#!/bin/sh\n%s\n' "${4-}" >scripts/lint-python
-  printf '#!/bin/sh\ntouch "$2/kvnode_1_all.deb"\n%s\n' "${5-}" >packaging/build-deb.sh
-  chmod +x test.sh scripts/lint-python packaging/build-deb.sh
-  cp test.sh scripts/mutate-nodes
-  git init --quiet 2>/dev/null
-  git -c user.name=test -c user.email=test@example.org -c commit.gpgsign=false commit --quiet --allow-empty --message test
-  KVNODE_SETUP='' bash .ci/run "$1"
+# check_swift COMMAND: runs the check of install.sh and test.sh with a swift that runs this command.
+check_swift() {
+  install -D <(printf '#!/bin/sh\n%s\n' "$1") bin/swift
+  PATH=$PWD/bin:$PATH SUDO_USER='' bash -euc 'source "$0"; require_swift' "$REPOSITORY/scripts/packages.bash"
 }
 
-@test "continuous integration names its turn, and ends with the totals of all runs" {
-  run -0 integrate '' true true
-  assert_matches "== turn $((16#$(git rev-parse HEAD | cut -c 1-8) % 11 + 1)) of 11" "$output"
-  run -0 integrate 0 'echo 20 passed, 0 failed, 1 skipped' 'echo 3 passed, 0 failed, 2 skipped'
-  assert_equal '23 passed, 0 failed, 3 skipped' "${lines[-1]}"
-}
-
-@test "the turns have every sixth, set-up, share of mutants and upgrade, one at a time" {
-  local number
-  integrate 0 true true
-  for number in {0..65}; do KVNODE_SETUP='' bash .ci/run "$number" | sed -n 's/^got //p' | xargs; done | sort -u >turns
-  printf -- '--standard %s\n' '--sixth '{1..6} lone by-hand "--scratch $(pwd -P)/kept/mutants --share "{1..6}/6 \
-    '--upgrade '{e0279c7a,ab8b73a0} | sort | diff - turns
-}
-
-@test "continuous integration builds one package, and all runs after the first one test it" {
-  run -0 integrate 9 'test -z "$KVNODE_DEB"' 'test -e "$KVNODE_DEB"' true 'echo "$KVNODE_TARGETS" >>builds'
-  assert_equal programs,simulations "$(cat builds)"
-}
-
-# shellcheck disable=SC2016 # For the scripts.
-@test "an upgrade's turn gets the release that was built beside the tests or in an earlier run, unless that build has failed" {
-  local turn='echo "built: ${KVNODE_AB8B73A0-}."'
-  unset KVNODE_AB8B73A0
-  mkdir -p scripts
-  install <(printf '#!/bin/sh\nmkdir -p "$2"\necho "$1" >>builds\ntest -e works && cp "$0" "$2/kvnode"\n') scripts/build-commit
-  run -0 integrate 8 true "$turn"
-  assert_matches 'built: \.' "$output"
-  touch works
-  for _ in new kept; do
-    run -0 integrate 8 true "$turn"
-    assert_matches 'built: /.*/earlier/ab8b73a0/kvnode\.' "$output"
+@test "a Swift before 6.3, or one that does not run, is refused in one line" {
+  local version
+  for version in 6.3 6.3.1 6.3-dev 6.10 7.0; do check_swift "echo 'Swift version $version (swift-RELEASE)'"; done
+  for version in 6.2.4 5.10; do
+    run -1 check_swift "echo 'Swift version $version (swift-RELEASE)'; echo Target: x86_64-unknown-linux-gnu"
+    assert_matches "^kvnode needs Swift 6.3 or later, but the swift on PATH is $version: " "$output"
+    assert_equal 1 "${#lines[@]}"
   done
-  assert_equal 'ab8b73a0 ab8b73a0' "$(xargs <builds)"
+  run -1 check_swift 'echo libxml2.so.2 is missing >&2; echo more; exit 127'
+  assert_matches '^kvnode needs Swift 6.3 or later, but .*libxml2.so.2 is missing' "$output"
+  assert_equal 1 "${#lines[@]}"
+  assert_equal 6.3 "$(sed -n 's,^// swift-tools-version: ,,p' "$REPOSITORY"/{.,Fuzzing}/Package.swift | sort -u)"
 }
 
-# shellcheck disable=SC2016 # For the scripts.
-@test "an upgrade's turn builds the release again if an interrupted build has left its directory without the program" {
-  unset KVNODE_AB8B73A0
-  mkdir -p scripts kept/earlier/ab8b73a0
-  install <(printf '#!/bin/sh\nmkdir -p "$2"\ncp "$0" "$2/kvnode"\n') scripts/build-commit
-  run -0 integrate 8 true '[ "$1" != --upgrade ] || test -x "$KVNODE_AB8B73A0"'
+# integrate SMOKE STANDARD [LINT [PACKAGE [FUZZERS]]]: runs .ci/run in a directory whose scripts run these commands, and append their
+# names and arguments to the file `ran`.
+integrate() {
+  local head='#!/bin/sh\necho "${0#./}" "$@" >>ran\n'
+  install -D "$REPOSITORY/.ci/run" .ci/run
+  install -D <(printf '%bcase $* in "") %s ;; --standard) %s ;; esac\n' "$head" "$1" "$2") test.sh
+  install -D <(printf '%b%s\n' "$head" "${3-}") scripts/lint-python
+  install -D <(printf '%btouch "$2/kvnode_1_all.deb"\n%s\n' "$head" "${4-}") packaging/build-deb.sh
+  install -D <(printf '%b%s\n' "$head" "${5-}") Fuzzing/run
+  KVNODE_SCRATCH_PATH=$PWD/kept bash .ci/run
 }
 
-@test "continuous integration fails if any part does" {
-  run -1 integrate 0 'echo 19 passed, 1 failed, 0 skipped; exit 1' 'echo 3 passed, 0 failed, 0 skipped'
+@test "continuous integration takes no argument, runs each step once, and ends with the totals of all runs" {
+  run -0 integrate 'echo 20 passed, 0 failed, 1 skipped' 'echo 3 passed, 0 failed, 2 skipped'
+  assert_equal '23 passed, 0 failed, 3 skipped' "${lines[-1]}"
+  printf '%s\n' scripts/lint-python test.sh 'test.sh '--{install,standard} 'packaging/build-deb.sh --output' 'Fuzzing/run --build' |
+    sort | diff - <(cut -d ' ' -f 1,2 ran | sort)
+  run -64 bash .ci/run 7
+}
+
+@test "continuous integration builds one package with warnings as errors, and the standard tests run on it" {
+  KVNODE_WARNINGS=allowed KVNODE_DEB=other.deb KVNODE_LONG=1 KVNODE_SETUP=lone run -0 integrate \
+    'test -z "$KVNODE_DEB$KVNODE_LONG$KVNODE_SETUP"' 'test -e "$KVNODE_DEB"' true 'echo "$KVNODE_TARGETS $KVNODE_WARNINGS" >>builds'
+  assert_equal 'programs,simulations errors' "$(cat builds)"
+}
+
+@test "continuous integration fails if any step does" {
+  run -1 integrate 'echo 19 passed, 1 failed, 0 skipped; exit 1' 'echo 3 passed, 0 failed, 0 skipped'
   assert_equal '19 passed, 1 failed, 0 skipped' "${lines[-1]}"
-  run -1 integrate 0 'echo 20 passed, 0 failed, 0 skipped' '[ $# = 0 ] || { echo 1 passed, 2 failed, 0 skipped; exit 1; }'
+  run -1 integrate 'echo 20 passed, 0 failed, 0 skipped' 'echo 1 passed, 2 failed, 0 skipped; exit 1'
   assert_equal '21 passed, 2 failed, 0 skipped' "${lines[-1]}"
-  run -1 integrate 6 'echo 20 passed, 0 failed, 0 skipped' 'exit 1'
+  run -1 integrate 'echo 20 passed, 0 failed, 0 skipped' 'exit 1'
   assert_equal '20 passed, 1 failed, 0 skipped' "${lines[-1]}"
-  run -1 integrate 9 'echo 20 passed, 0 failed, 0 skipped' '[ $# = 0 ]'
-  assert_equal '20 passed, 1 failed, 0 skipped' "${lines[-1]}"
-  run -1 integrate 9 'echo 20 passed, 0 failed, 0 skipped' '[ $# != 0 ]'
-  assert_equal '20 passed, 1 failed, 0 skipped' "${lines[-1]}"
-  run -1 integrate 0 true true 'exit 1'
+  run -1 integrate true true 'exit 1'
   assert_equal '0 passed, 1 failed, 0 skipped' "${lines[-1]}"
-  run -1 integrate 0 true true true 'echo the compiler says no; exit 1'
+  run -1 integrate true true true 'echo the compiler says no; exit 1'
   assert_matches 'the compiler says no.*0 passed, 1 failed, 0 skipped$' "$output"
+  run -1 integrate true 'echo 3 passed, 0 failed, 0 skipped' true true 'echo a link is missing; exit 1'
+  assert_matches 'a link is missing.*3 passed, 1 failed, 0 skipped$' "$output"
 }
 
 @test "the cost of a suite includes the processes that it orphans, and measuring changes neither its output nor its status" {

@@ -151,14 +151,6 @@ simulate() { "$REPOSITORY/scripts/simulate" --jobs 2 "$@"; }
   assert_equal 67 "$(grep -c ': caught in schedule ' <<<"$output")"
 }
 
-@test "control: faults in the nodes' own code come out in the simulation of whole nodes" {
-  if [[ -z ${KVNODE_LONG-} ]]; then skip 'it takes a build of its own: KVNODE_LONG=1'; fi
-  run "$REPOSITORY/scripts/mutate-nodes"
-  echo "$output"
-  assert_equal 0 "$status"
-  assert_equal "$("$REPOSITORY/scripts/mutate-nodes" --list | wc -l)" "$(grep -c ': caught with seed ' <<<"$output")"
-}
-
 @test "the mutants of the nodes fit today's sources, and each sync has one" {
   run -0 "$REPOSITORY/scripts/mutate-nodes" --list
   assert_matches no-sync-of-name "$output"

@@ -4,25 +4,25 @@
     selection.py suites SELECTION [DIRECTORY]    a line for each suite with such tests: its name and the options for bats
     selection.py setups SELECTION [DIRECTORY]    the same for each run of a suite that has set-ups, with the set-up after the name
     selection.py needs SELECTION [DIRECTORY]     the programs that their tags needs:PROGRAM name
-    selection.py describe SELECTION [DIRECTORY]  how many tests of which suites these are
 
-SELECTION is one of these, or several joined by `+`. DIRECTORY is Tests/EndToEnd by default.
+SELECTION is a part of `test.sh --all`, a tier, or several tiers joined by `+`. DIRECTORY is Tests/EndToEnd by default.
+Each test is in one tier:
 
     smoke     the tests with that tag
     standard  the tests with none of the tags `smoke`, `slow`, `search` and `needs:`
-    1 to 6    that sixth of the slow tests, and all tests that only their `needs:` keeps out of `standard`
-    all       every test
+    slow      the tests with the tag `slow` or `needs:`
+    search    the tests with that tag
 
 KVNODE_SETUP names the set-up. Without it, each test runs on the README's cluster, or by hand if it has the tag `only:by-hand`.
 
-The slow tests of a suite stay together, because some share a build or continue one another. The sixths take about equally long by
-helpers/data/suite-seconds.txt, and the suites that take longest are listed first.
+The suites that take longest by helpers/data/suite-seconds.txt are listed first.
 """
 
 import os
 import re
 import sys
 from collections.abc import Iterable, Iterator
+from fnmatch import fnmatch
 from pathlib import Path
 
 # A test is known by its tags.
@@ -30,8 +30,27 @@ Tags = set[str]
 # A suite's name, its filters, and the tests that fit them.
 Choice = tuple[str, list[list[str]], list[Tags]]
 
-SIXTHS = ["1", "2", "3", "4", "5", "6"]
-PARTS = {"smoke", "standard", "all", *SIXTHS}
+TIERS = {"smoke", "standard", "slow", "search"}
+# The tiers and the suites of each part. A test belongs to the first part that matches it, so the tests of a suite that are in the
+# same tier stay together. The smoke tests are included because `test.sh` runs them only on a debug build.
+PARTS = {
+    "upgrade": (TIERS, "package/upgrade"),
+    "standard-clients": ({"smoke", "standard"}, "docs/* kvctl/* page/* protocol/* s3/* security/*"),
+    "standard-hosts": ({"smoke", "standard"}, "*"),
+    "slow-cluster": ({"slow"}, "cluster/*"),
+    "slow-faults": ({"slow"}, "faults/*"),
+    "slow-kvctl": ({"slow"}, "kvctl/*"),
+    "slow-s3": ({"slow"}, "s3/*"),
+    "machines-data": (
+        {"slow"},
+        "machines/backup machines/continuity machines/faults machines/history machines/layout machines/many-disks machines/second-site",
+    ),
+    "machines-service": ({"slow"}, "machines/*"),
+    "slow-other": ({"slow"}, "*"),
+    "search": ({"search"}, "*"),
+}
+# These parts repeat the smoke and standard tests in another set-up, which test.sh puts into KVNODE_SETUP.
+SETUP_PARTS = ["setup-lone", "setup-by-hand"]
 # For a suite that suite-seconds.txt does not list.
 USUAL_SECONDS = 40
 
@@ -76,51 +95,43 @@ def read_seconds(directory: Path, suites: dict[str, list[Tags]]) -> tuple[dict[s
     return {name: seconds[name][0] for name in suites}, {name: seconds[name][1] for name in suites}
 
 
-def longest_slow_suites(suites: dict[str, list[Tags]], seconds: dict[str, int]) -> dict[str, int]:
-    """The seconds of each suite that has slow tests, the longest first."""
-    slow = [(name, seconds[name] or USUAL_SECONDS) for name, tests in suites.items() if any("slow" in tags for tags in tests)]
-    return dict(sorted(slow, key=lambda pair: -pair[1]))
-
-
-def divide(seconds: dict[str, int]) -> dict[str, list[str]]:
-    """The suites of each sixth. Each suite in turn goes to the sixth that is shortest so far."""
-    sixths: dict[str, list[str]] = {sixth: [] for sixth in SIXTHS}
-    for name in seconds:
-        min(sixths.values(), key=lambda names: sum(seconds[each] for each in names)).append(name)
-    return sixths
-
-
 def needs(tests: Iterable[Tags]) -> list[str]:
     return sorted({tag for tags in tests for tag in tags if tag.startswith("needs:")})
 
 
-def filters(parts: list[str], tests: list[Tags], with_slow: bool) -> list[list[str]]:
+def part_of(suite: str, tier: str) -> str:
+    return next(part for part, (tiers, names) in PARTS.items() if tier in tiers and any(fnmatch(suite, name) for name in names.split()))
+
+
+def chosen_tiers(selection: str, suite: str) -> set[str]:
+    if selection in PARTS:
+        return {tier for tier in TIERS if part_of(suite, tier) == selection}
+    return {"smoke", "standard"} if selection in SETUP_PARTS else set(selection.split("+"))
+
+
+def filters(selection: str, suite: str, tests: list[Tags]) -> list[list[str]]:
     """Lists of tags, as bats takes them: a test runs if it fits all tags of one list."""
-    if "all" in parts:
-        return [["slow"], ["!slow"]]
-    lists = [["slow"]] * with_slow + [["smoke"]] * ("smoke" in parts)
-    if "standard" in parts:
+    tiers = chosen_tiers(selection, suite)
+    lists = [[tier] for tier in sorted(tiers - {"standard"})]
+    if "standard" in tiers:
         lists.append(["!smoke", "!slow", "!search", *(f"!{tag}" for tag in needs(tests))])
-    if any(part in SIXTHS for part in parts):
+    if "slow" in tiers:
         lists += [["!slow", tag] for tag in needs(tests)]
-    return lists
+    # The other parts have run these tests by hand already.
+    return [[*wanted, "!only:by-hand"] for wanted in lists] if selection == "setup-by-hand" else lists
 
 
 def fits(tags: Tags, wanted: list[str]) -> bool:
     return all((tag.removeprefix("!") in tags) != tag.startswith("!") for tag in wanted)
 
 
-def select(parts: list[str], directory: Path) -> Iterator[Choice]:
+def select(selection: str, directory: Path) -> Iterator[Choice]:
     """Yields each suite that has tests to run, with its filters and those tests. Long suites come first, so that none ends alone."""
     suites = read_suites(directory)
-    standard_seconds, other_seconds = read_seconds(directory, suites)
-    slow_seconds = longest_slow_suites(suites, other_seconds)
-    slow_suites = {"all": list(slow_seconds), **divide(slow_seconds)}
-    slow = {name: slow_seconds[name] for part in parts for name in slow_suites.get(part, [])}
-    has_standard = "standard" in parts or "all" in parts
-    extra_seconds = other_seconds | slow if "all" in parts else slow
-    for name in sorted(suites, key=lambda name: -extra_seconds.get(name, 0) - has_standard * standard_seconds[name]):
-        lists = filters(parts, suites[name], name in slow)
+    standard_seconds, slow_seconds = read_seconds(directory, suites)
+    seconds = {"standard": standard_seconds, "slow": slow_seconds}
+    for name in sorted(suites, key=lambda name: -sum(seconds[tier][name] for tier in chosen_tiers(selection, name) & seconds.keys())):
+        lists = filters(selection, name, suites[name])
         if tests := [tags for tags in suites[name] if any(fits(tags, wanted) for wanted in lists)]:
             yield name, lists, tests
 
@@ -141,25 +152,17 @@ def print_setups(chosen: list[Choice], directory: Path) -> None:
                 print(name, setup, options(wanted + more for wanted in lists))
 
 
-def describe(chosen: list[Choice]) -> None:
-    for title, is_slow in (("slow tests", True), ("tests that are not slow", False)):
-        counts = {name: sum(("slow" in tags) == is_slow for tags in tests) for name, _, tests in chosen}
-        print(f"{sum(counts.values())} {title}:", ", ".join(f"{name} ({count})" for name, count in counts.items() if count))
-
-
 def main(verb: str = "", selection: str = "", directory: str | Path = Path(__file__).resolve().parents[2]) -> None:
-    if verb not in ("suites", "setups", "needs", "describe") or not PARTS.issuperset(selection.split("+")):
+    if verb not in ("suites", "setups", "needs") or not (selection in [*PARTS, *SETUP_PARTS] or TIERS.issuperset(selection.split("+"))):
         sys.exit(__doc__)
-    chosen = list(select(selection.split("+"), Path(directory)))
+    chosen = list(select(selection, Path(directory)))
     if verb == "suites":
         for name, lists, _ in chosen:
             print(name, options(lists))
     elif verb == "setups":
         print_setups(chosen, Path(directory))
-    elif verb == "needs":
-        print(*(tag.removeprefix("needs:") for tag in needs(tags for _, _, tests in chosen for tags in tests)))
     else:
-        describe(chosen)
+        print(*(tag.removeprefix("needs:") for tag in needs(tags for _, _, tests in chosen for tags in tests)))
 
 
 main(*sys.argv[1:4])
