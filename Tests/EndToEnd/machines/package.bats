@@ -6,10 +6,11 @@ setup_file() {
 }
 
 @test "lintian finds nothing that is not explained" {
-  # The one tag that is suppressed wants an init script for systems without systemd; an override of it would be an
-  # error for later versions of lintian, which do not know the tag any more.
-  run lintian --allow-root -EviIL +pedantic --fail-on error,warning \
-    --suppress-tags package-supports-alternative-init-but-no-init.d-script "$KVNODE_DEB" "$KVCTL_DEB"
+  # Debian 12's lintian wants an init script for systems without systemd. Later versions do not know that tag, and treat both its
+  # override and its suppression as an error.
+  local tag=package-supports-alternative-init-but-no-init.d-script options=()
+  if [ -e "/usr/share/lintian/tags/p/$tag.tag" ]; then options=(--suppress-tags "$tag"); fi
+  run lintian --allow-root -EviIL +pedantic --fail-on error,warning "${options[@]}" "$KVNODE_DEB" "$KVCTL_DEB"
   echo "$output"
   [ "$status" -eq 0 ]
   # Neither what would not fail a build.
