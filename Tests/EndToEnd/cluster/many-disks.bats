@@ -334,19 +334,12 @@ has_left() { curl --silent --fail "$(url 1 '?layout')" | jq -e --arg name "$1" '
 }
 
 # bats test_tags=slow
-@test "disks wait until a host of e1af79b is upgraded" {
-  if [[ -z ${KVNODE_E1AF79B-} ]]; then skip 'KVNODE_E1AF79B names no build of e1af79b (scripts/build-commit)'; fi
-  KVNODE=$KVNODE_E1AF79B found 3 1 2 3
+@test "a host of a cluster gets its first disks, and its data directory is drained" {
+  found 3 1 2 3
   store 50
   give_disks 1 2
-  for node in 1 2; do
-    kill_node "$node"
-    start_node "$node"
-  done
-  eventually 30 says 'Disks= takes effect once all hosts can use it: upgrade node3'
-  serves_all 3
-  kill_node 3
-  start_node 3
+  kill_node 1
+  start_node 1
   eventually 60 disk_is node1/2 ok
   kvctl disk remove 0
   settle

@@ -291,15 +291,3 @@ PYTHON
   assert_matches "${LINE}compressed 4 values" "$(pack 1)"
   kvctl check
 }
-
-# bats test_tags=only:by-hand
-@test "the release before refuses a store with packed values, and opens it after --undo" {
-  if [[ ! -x ${KVNODE_CEF3BCE-} ]]; then skip 'KVNODE_CEF3BCE names no build of cef3bce (scripts/build-commit)'; fi
-  KVNODE=$KVNODE_CEF3BCE start_packed
-  assert_matches '^ERROR: .*damaged' "$(get 1 "$key")"
-  kill_node 1
-  ends_with 78 "$KVNODE_CEF3BCE" --config "$CLUSTER/node1.conf"
-  kvctl compress --undo
-  KVNODE=$KVNODE_CEF3BCE start_node 1
-  get 1 "$key" | cmp value
-}

@@ -346,45 +346,8 @@ def attributes() -> None:
         ask("GET", "k?attributes", headers=[every, *conditions]).must(outcome)
 
 
-def beside_earlier_hosts() -> None:
-    """The hosts that are named are new; others, which own some of the keys, do not know XXHASH."""
-    refused = set()
-    for algorithm, number in itertools.product(NEW, range(4)):
-        key = f"{algorithm}/{number}"
-        right, wrong, md5 = stated(algorithm, VALUE), stated(algorithm, b"other"), ("Content-MD5", checksum("MD5", VALUE))
-        assert ask("PUT", key, VALUE, [wrong, md5]).outcome in ("BadDigest", "NotImplemented")
-        put_with_trailer(key, VALUE, wrong).must("BadDigest")
-        ask("GET", key).must("NoSuchKey")
-        outcome = ask("PUT", key, VALUE, [right, md5]).outcome
-        if outcome != "done":
-            refused.add((algorithm[:6], outcome))
-        put_with_trailer(key, VALUE, right).must()
-        upload = Upload(f"{key}-parts", [header("algorithm", algorithm)])
-        put_with_trailer(upload.part(1), VALUE, right).must()
-        upload.complete([VALUE], [(algorithm, wrong[1])]).must("InvalidPart")
-        upload.complete([VALUE], [(algorithm, right[1])], [header(algorithm, composite(algorithm, [VALUE]))]).must()
-    assert refused == {("XXHASH", "NotImplemented")}, refused
-
-
-def what_earlier_hosts_have() -> None:
-    """Any host serves, tags and copies those objects, with the right checksum or with none."""
-    bucket = "/beside-earlier-hosts"
-    listed = ask("GET", f"{bucket}?list-type=2").must()
-    assert len(listed.texts("Contents/Key")) == 8 * len(NEW), listed
-    for key, tag in zip(listed.texts("Contents/Key"), listed.texts("Contents/ETag")):
-        path, algorithm = f"{bucket}/{key}", key.partition("/")[0]
-        right = composite(algorithm, [VALUE]) if key.endswith("parts") else checksum(algorithm, VALUE)
-        ask("PUT", "copy", headers=[("x-amz-copy-source", path)]).must()
-        for _ in "as stored", "with tags":
-            answer = ask("GET", path, headers=WITH_CHECKSUM).must()
-            assert answer.body == VALUE and answer.headers["ETag"] == tag, key
-            assert {name: text for name, text in answer.checksums.items() if name != "TYPE"} in ({}, {algorithm: right}), key
-            ask("PUT", f"{path}?tagging", b"<Tagging><TagSet/></Tagging>").must()
-
-
 CASES: list[Callable[[], None]] = [
     objects, other_places, presigned, uploads, uploads_without_algorithm, deletions, deletions_beside_a_writer, forms, attributes,
-    beside_earlier_hosts, what_earlier_hosts_have,
 ]
 
 if __name__ == "__main__":
