@@ -1,5 +1,5 @@
 # What earlier releases have stored opens whole. helpers/data/stores/README.md says how the archives came about.
-# store-of-e0279c7a.bats opens the store of 0.10.0.
+# The store of 0.10.0 and the archives of later releases have suites of their own.
 
 # shellcheck disable=SC2154 # support.bash and bats set variables.
 
@@ -36,8 +36,11 @@ serves_expected() {
   assert_equal "$(($(wc -l <"$CLUSTER/expected") - 1))" "$(curl --silent --fail "$(url 2 '?list')" | jq '.values | length')"
 }
 
-@test "the values of three hosts of the first release, which knew no layout" {
+@test "the values of three hosts of the first release, which knew no layout, stay where they are" {
   opens 739ddd1 1
+  assert_equal 1 "$(status 1 layout)"
+  diff <(tar --list --file "$HELPERS/data/stores/739ddd1.tar.xz" | grep -o 'node./values/.*[^/]$' | sort) \
+    <(cd "$CLUSTER" && find node?/values -type f | sort)
 }
 
 @test "the values of three hosts with three copies, and how their disks have voted" {
@@ -83,36 +86,10 @@ serves_expected() {
   done
 }
 
-# restore_host N: a backup names the directories of its host, so kvctl runs where $CLUSTER has the path at which the backup was made.
-# It starts no node, since the certificates in the backup expire and must be replaced first.
-restore_host() {
-  local origin
-  origin=$(cat "$CLUSTER/origin")
-  mkdir -p bin
-  ln -sf /bin/true bin/systemctl
-  # shellcheck disable=SC2016 # Expanded by the shell in the namespace.
-  PATH=$PWD/bin:$PATH unshare --mount sh -ec 'mount -t tmpfs tmpfs /run; mount --rbind --mkdir "$0" "$1"; shift; exec "$@"' \
-    "$CLUSTER" "$origin" "$KVCTL" restore "$origin/backup" --yes --config "$origin/node$1.conf"
-}
-
 @test "a backup of 0.10.0 is restored onto empty hosts, with its values, versions, keys, rules and uploads" {
-  local node
   if ((EUID != 0)); then skip 'mounting needs root'; fi
   rm -r "$CLUSTER"
-  for node in 1 2 3; do format_disks "$node"; done
-  mount_disks
-  unpack e0279c7a-backup
-  for node in 1 2 3; do
-    mkdir "$CLUSTER"/{"node$node","node$node.conf.d","data$node"}
-    printf '%s\n' '[Node]' "Name=node$node" >"$CLUSTER/node$node.conf"
-    restore_host "$node"
-  done
-  adapt_paths
-  certify_again
-  be_patient
-  show_key
-  start_with_states 1 2 3
-  eventually 120 is_settled 0 1 2 3
+  start_from_backup e0279c7a-backup
   check_values
   check_versions_and_locks
   check_public_access
@@ -125,19 +102,4 @@ restore_host() {
   assert_equal paused "$(curl --silent --fail "$(url 1 '?rules')" | jq -r .expiry)"
   kvctl_of_root rule resume --yes
   check_expiry
-}
-
-@test "the kvctl of the first release stores, fetches and lists" {
-  start_cluster
-  printf value >value
-  earlier() { curl --silent --fail --user-agent kvctl/0.1.0 --dump-header fields "$@"; }
-  earlier --upload-file value "$(url 1 'a%20b')"
-  # It compares the tag with the digits of what it has sent.
-  assert_matches "\"$(xxhsum -q -H2 value | cut -d ' ' -f 1)\"" "$(grep -i '^etag:' fields)"
-  earlier --output got "$(url 2 'a%20b')"
-  cmp value got
-  assert_matches "\"$(xxhsum -q -H2 value | cut -d ' ' -f 1)\"" "$(grep -i '^etag:' fields)"
-  earlier --upload-file value "$(url 1 c)"
-  assert_equal '{"keys":["a%20b"],"next":"at-63"}' "$(earlier "$(url 3 '?list&limit=1')")"
-  assert_equal '{"keys":["c"]}' "$(earlier "$(url 3 '?list&limit=1&start=at-63')")"
 }

@@ -122,7 +122,7 @@ check_keys_and_history() {
     assert_equal 401 "$(http --user revoked:secret-of-revoked "$(url "$node" docs/plan)")"
   done
   assert_equal main "$(curl --silent --fail "$(url 1 '?tokens')" | jq -r '.tokens[] | select(.name == "app") | .made_by')"
-  kvctl_of_root rule set new/ --size 1G
+  kvctl_of_root rule set new/ --quota 1G
   curl --silent --fail "$(url 2 '?changes')" | jq '.changes | reverse' >changes
   # Who changed which access key or prefix, in order. One command may make several changes.
   assert_equal "${changed[*]}" \
@@ -130,4 +130,40 @@ check_keys_and_history() {
   assert_equal 'none, size 1.0 MiB, node1, 127.0.0.1; size 1.0 MiB, size 64 KiB, node1, 127.0.0.1' \
     "$(jq -r 'map(select(.what | endswith("team/")) | [.before, .after, .host, .client] | join(", ")) | join("; ")' changes)"
   assert_matches 'new/$' "$(jq -r 'last.what' changes)"
+}
+
+# The remaining checks are of contents that the archives have since 21cb3a9e.
+
+# problem N CODE FIGURE: prints that figure of a problem in the host's status. Fails if the host does not report the problem.
+problem() {
+  told "$1" | jq -er --arg code "$2" --arg figure "$3" '.[to_entries[] | select(.value == $code).key | sub("code$"; $figure)]'
+}
+
+check_session_and_key_name() {
+  local node
+  for node in 1 2 3; do
+    assert_equal '200 403' \
+      "$(http --user user@example.org:secret-of-user "$(url "$node" logs/job)") $(
+        http --user user@example.org:secret-of-user "$(url "$node" '?list')")"
+  done
+  assert_matches ' user@example.org/nightly ' "$(kvctl_of_root versions logs/job --sessions)"
+}
+
+# Rules of the kind 12.
+check_temporary_keep_rules() {
+  local century=$((36500 * 86400))
+  assert_equal "$century null" "$(rule importing/ temporary-keep '"\(.seconds) \(.closed)"')"
+  assert_matches "^$century 20" "$(rule returned/ temporary-keep '"\(.seconds) \(.closed)"')"
+  assert_equal '- unsent' "$(history returned/unsent)"
+}
+
+# `/paused` and `/released`. An old version whose rule is missing for another reason would stay.
+check_paused_expiry() {
+  local node
+  for node in 1 2 3; do assert_equal paused "$(curl --silent --fail "$(url "$node" '?rules')" | jq -r .expiry)"; done
+  assert_equal 'two one' "$(history released/draft)"
+  kvctl_of_root rule resume --yes
+  check_expiry
+  eventually 60 has_history released/draft two
+  assert_equal '- unsent' "$(history returned/unsent)"
 }

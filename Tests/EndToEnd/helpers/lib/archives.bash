@@ -13,6 +13,48 @@ start_with_states() {
   for node; do await_node "$node"; done
 }
 
+stop_hosts() {
+  local node
+  for node; do kill "$(node_pid "$node")"; done
+  for node; do eventually 60 node_is_gone "$node"; done
+}
+
+# without_service COMMAND...: runs it with a systemctl that does nothing.
+without_service() {
+  mkdir -p bin
+  ln -sf /bin/true bin/systemctl
+  PATH=$PWD/bin:$PATH "$@"
+}
+
+# restore_host N: a backup names the directories of its host, so kvctl runs where $CLUSTER has the path at which the backup was made.
+# It starts no node, since the certificates in the backup expire and must be replaced first.
+restore_host() {
+  local origin
+  origin=$(cat "$CLUSTER/origin")
+  # shellcheck disable=SC2016 # Expanded by the shell in the namespace.
+  without_service unshare --mount sh -ec 'mount -t tmpfs tmpfs /run; mount --rbind --mkdir "$0" "$1"; shift; exec "$@"' \
+    "$CLUSTER" "$origin" "$KVCTL" restore "$origin/backup" --yes --config "$origin/node$1.conf"
+}
+
+# start_from_backup ARCHIVE: restores its latest backup onto three empty hosts, and starts them.
+start_from_backup() {
+  local node
+  for node in 1 2 3; do format_disks "$node"; done
+  mount_disks
+  unpack "$1"
+  for node in 1 2 3; do
+    mkdir "$CLUSTER"/{"node$node","node$node.conf.d","data$node"}
+    printf '%s\n' '[Node]' "Name=node$node" >"$CLUSTER/node$node.conf"
+    restore_host "$node"
+  done
+  adapt_paths
+  certify_again
+  be_patient
+  show_key
+  start_with_states 1 2 3
+  eventually 120 is_settled 0 1 2 3
+}
+
 # has_expected_values N...: each of these nodes serves every key as the file `expected` describes it.
 has_expected_values() {
   local - && set +T
@@ -83,3 +125,14 @@ history() {
     echo
   done | paste -sd ' '
 }
+
+# reported BUCKET JQ-EXPRESSION: evaluates it for the follower's latest report at node 1.
+reported() {
+  curl --silent --fail "$(url 1 "?rules&follower=$1/")" |
+    jq -r --arg prefix "$1/" ".rules[] | select(.kind == \"follow\" and .prefix == \$prefix) | $2"
+}
+
+reports() { [[ $(reported "$@") == true ]]; }
+
+# await_complete_pass BUCKET: until the follower reports that it has copied all that was written so far.
+await_complete_pass() { eventually 45 reports "$1" ".complete_up_to > \"$(date -u +%FT%T.%3NZ)\""; }
