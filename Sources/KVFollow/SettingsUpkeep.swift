@@ -52,7 +52,6 @@ package struct SettingsUpkeep: Equatable, Sendable {
       newlyCopied = wanted.rules.map { BucketSettings.line(.policy, $0) }
       return
     }
-    // Deleting the whole policy leaves a canned ACL alone even on hosts of an earlier release.
     if closed == present.rules, closed.allSatisfy(isCopied) { return changes.append(.delete(.policy)) }
     for prefix in Set(closed.map(\.prefix)).sorted(by: { $0.lexicographicallyPrecedes($1) })
     where open.allSatisfy({ $0.prefix != prefix || isCopied($0) }) {

@@ -9,12 +9,12 @@ import Testing
   @Test(arguments: [digits, digits.uppercased(), "\"\(digits)\"", "xxh3-\(digits)", "\"xxh3-\(digits)\""])
   func readsDigitsWithAndWithoutQuotesAndAlgorithm(text: String) {
     #expect(EntityTag(argument: text)?.digits == Self.digits)
-    #expect(EntityTag(argument: text)?.matchField == "\"xxh3-\(Self.digits)\", \"\(Self.digits)\"")
+    #expect(EntityTag(argument: text)?.field == "\"xxh3-\(Self.digits)\"")
     #expect(EntityTag(argument: text) == EntityTag(argument: Self.digits))
   }
 
   @Test(arguments: [digits, "xxh3-\(digits)"])
-  func givesBackWhatItWasGiven(text: String) { #expect(EntityTag(argument: text)?.field == "\"\(text)\"") }
+  func givesBackWhatItWasGiven(text: String) { #expect(EntityTag(argument: text)?.description == text) }
 
   @Test(arguments: [
     "", "*", "\"", "\"\"", "W/\"\(digits)\"", "\(digits)0", "\"\(digits)", "g123456789abcdef0123456789abcdef",

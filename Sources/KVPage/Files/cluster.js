@@ -33,8 +33,6 @@ async function askForCluster() {
   try {
     const signal = AbortSignal.timeout(30_000);
     const { nodes, availability, survives, problems } = await askForJSON("/?cluster", { signal });
-    // Behind a balancer, a host that is not upgraded yet may answer. It must not look as if all were well.
-    if (!problems) throw new RequestError(501, "it runs an earlier release; load the page again.");
     const layout = await currentLayout(nodes, signal);
     for (const node of nodes) if (!node.error) cluster.known.set(node.node, { ...node, toldAt: Date.now() });
     Object.assign(cluster, { nodes, availability, survives, alarms: problems, layout, answeredAt: new Date(), error: undefined });

@@ -4,7 +4,7 @@ function figures(nodes, layout, availability) {
   const told = nodes.filter((node) => !node.error);
   const sum = (member) => told.reduce((total, node) => total + (node[member] ?? 0), 0);
   const usedPart = sum("total") ? 1 - sum("free") / sum("total") : 0;
-  // Hosts of earlier releases do not report their room.
+  // A host that receives no values reports no room.
   const first = told.filter((node) => node.room !== undefined).toSorted((one, other) => one.room - other.room)[0];
   const copies = layout?.current?.replicas ?? 1;
   const { values, bytes, isEstimate } = storedOnce(nodes, layout);

@@ -47,7 +47,7 @@ function learnRights(isFresh = false) {
   return rights.asked;
 }
 
-/** Asks a question that must not prompt for an access key. A host of an earlier release may not know it. */
+/** Asks a question that must not prompt for an access key. */
 const askQuietly = (path) => askForJSON(path, { mayAsk: false, signal: AbortSignal.timeout(patienceMilliseconds) });
 
 async function askForClient(shown, isNew) {
@@ -76,7 +76,7 @@ function withShownText(rule) {
 }
 
 async function askForRights(shown, isNew) {
-  // A host of an earlier release does not know the question. The page then tries everything.
+  // If the question fails, the page offers every action.
   const answer = await askQuietly("/?rules").catch((error) => (error.status === 401 && shown === "" ? { allowed: "none" } : {}));
   if (shown !== rights.token) return;
   Object.assign(rights, { grants: answer.allowed === undefined ? undefined : parseGrants(answer.allowed), rules: (answer.rules ?? []).map(withShownText) });

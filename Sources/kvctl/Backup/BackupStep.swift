@@ -50,9 +50,8 @@ struct BackupStep: Sendable {
   /// The restore's command line, for the status.
   var command: UnfinishedCommand?
 
-  /// The version of the step's encoding. 0.10.0 accepts only format 1 and ignores unknown members, so format 2 prevents
-  /// it from restoring a backup without the newer checks.
-  private var format: Int { [.plan, .replace].contains(kind) ? 2 : 1 }
+  /// The version of the step's encoding. The previous release sends format 1 for most steps, with the same members.
+  private static let format = 2
 
   func run(in directory: HostDirectory, report: @escaping (Report) -> Void) throws(CommandError) {
     let lock = try directory.lockForBackup()
@@ -79,15 +78,13 @@ struct BackupStep: Sendable {
 
   var bytes: [UInt8] {
     var object = JSONObject()
-    object.add("format", format)
+    object.add("format", Self.format)
     object.add("step", kind.rawValue)
     object.add("host", host)
     object.add("place", "\(place)")
     if let name { object.add("name", "\(name)") }
     object.add("began", beganAtSeconds)
-    // 0.10.0 reads only `keep`, and would remove the backups that are kept for their age.
-    object.add("keep", retention.isByAge ? Int(Int32.max) : retention.lastCount)
-    if !retention.keepsOnlyLastCount { object.add("last", retention.lastCount) }
+    object.add(retention.keepsOnlyLastCount ? "keep" : "last", retention.lastCount)
     object.add("days", retention.dayCount)
     object.add("weeks", retention.weekCount)
     object.add("all_hosts", hasAllHosts ? 1 : 0)
@@ -102,7 +99,7 @@ struct BackupStep: Sendable {
 
 extension BackupStep {
   init(parsing bytes: [UInt8]) throws(CommandError) {
-    guard let object = try? FlatJSONObject(parsing: bytes), [1, 2].contains(object.integer("format")),
+    guard let object = try? FlatJSONObject(parsing: bytes), [1, Self.format].contains(object.integer("format")),
       let kind = object.string("step").flatMap(Kind.init), let host = try? NodeName.parse(object.string("host") ?? ""),
       let began = object.integer("began"), let lastCount = object.integer("last") ?? object.integer("keep"),
       lastCount > 0

@@ -137,10 +137,6 @@ struct Delete: ParsableCommand {
     let retries = manyOptions.singleValueRetries
     try Runtime.run { () async throws(CommandError) in
       let subject = "DEL \(deletion.key)"
-      // An earlier release might ignore the query, and delete the value.
-      if deletion.version != nil {
-        _ = try await VersionListing([VersionListRequest(of: deletion.key)], nodes, retries: retries).next()
-      }
       // A retry would report a missing key if an earlier attempt succeeded but its response was lost.
       let isGone = try await retries.run(isRepeatable: false) { () async throws(CommandError) -> Bool in
         let connection = try await NodeConnection.open(

@@ -67,8 +67,7 @@ struct DiskUsage: ParsableCommand {
     }
   }
 
-  /// Returns the number and size of old versions, or nil if there are none or they cannot be counted. Earlier releases
-  /// have neither rules nor versions.
+  /// Returns the number and size of old versions, or nil if there are none or they cannot be counted.
   private static func oldVersions(below prefix: [UInt8], _ nodes: Nodes) async -> (count: Int, bytes: Int)? {
     guard let rules = try? await PrefixRules.read(nodes) else { return nil }
     do throws(CommandError) {
@@ -86,8 +85,8 @@ struct DiskUsage: ParsableCommand {
   /// of the values are correct either way.
   private static func leftovers(below prefix: [UInt8], _ nodes: Nodes) async -> Leftovers? {
     do throws(CommandError) {
-      let found = try await LeftoversRequest(below: prefix, freesSpace: false, idleSeconds: 0).sendIfSupported(nodes)
-      return found?.isEmpty == false ? found : nil
+      let found = try await LeftoversRequest(below: prefix, freesSpace: false, idleSeconds: 0).send(nodes)
+      return found.isEmpty ? nil : found
     } catch {
       Process.writeError("kvctl: unfinished uploads and retained parts are not counted: \(error.message)\n")
       return nil

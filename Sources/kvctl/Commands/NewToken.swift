@@ -103,9 +103,8 @@ struct NewToken: ParsableCommand {
       try clientFiles.write(saved) { () throws(CommandError) in try TokensFile(path: path).add(token) }
       setup = saved
     }
-    let note = AccessKeyName.neededFeature(for: name) == nil ? "" : " (releases before 0.15.0 refuse this name)"
     try report(
-      "\(path) has \(name) now\(note); let every host have this line, then run there: systemctl reload kvnode",
+      "\(path) has \(name) now; let every host have this line, then run there: systemctl reload kvnode",
       secret: secret, setup)
   }
 
@@ -120,7 +119,7 @@ struct NewToken: ParsableCommand {
       for prefix in token.grants.prefixes where !prefix.contains(HTTPByte.slash) {
         await PrefixCoverage(prefix, nodes).report()
       }
-      // Named hosts need not have this host's configuration. Earlier releases do not report their region.
+      // Named hosts need not have this host's configuration.
       guard nodes.hasExplicitEndpoints, token.signingSecret != nil else { return nil }
       return try? await SettingsClient(nodes).sendRequest(.describeClient(host: nil)).region
     }

@@ -60,19 +60,14 @@ struct Purge: ParsableCommand {
 extension LeftoversRequest {
   /// Sends the request to the first reachable node and returns its response.
   func send(_ nodes: Nodes) async throws(CommandError) -> Leftovers {
-    guard let leftovers = try await sendIfSupported(nodes) else {
-      throw CommandError(.failure, "LEFTOVERS: the host that was asked runs an earlier release; upgrade it")
-    }
-    return leftovers
-  }
-
-  /// Sends the request like `send`, but returns nil if the node's release does not support it.
-  func sendIfSupported(_ nodes: Nodes) async throws(CommandError) -> Leftovers? {
     let connection = try await NodeConnection.open(nodes.candidates, nodes.configuration.limits, subject: "LEFTOVERS")
     let answer = try await connection.sendRequest(head)
-    if [400, 404, 405].contains(answer.status) { return nil }
     guard answer.status == 200 else { throw try await connection.failure(answer, method: head.method) }
-    return Leftovers(parsing: try await connection.receiveText(answer, bytesMax: Leftovers.encodedBytesMax))
+    let text = try await connection.receiveText(answer, bytesMax: Leftovers.encodedBytesMax)
+    guard let leftovers = Leftovers(parsing: text) else {
+      throw CommandError(.failure, "LEFTOVERS: the answer of \(connection.endpoint) cannot be read")
+    }
+    return leftovers
   }
 }
 

@@ -115,10 +115,8 @@ struct RuleCommand: ParsableCommand {
           if kinds.isEmpty || kinds.contains(.keep) {
             try await KeepRulePrompt(prefix: prefix, seconds: nil, asksForConfirmation: asks).ask(nodes)
           }
-          // The temporary kind is named only if the prefix has it, because earlier releases would refuse the name.
-          let temporary = kinds.contains(.keep) ? try await PrefixRules.read(nodes).temporaryKeeps[prefix] : nil
           try await prompt.change(
-            .removeRules(prefix: prefix, temporary == nil ? kinds : kinds.union([.temporaryKeep])))
+            .removeRules(prefix: prefix, kinds.contains(.keep) ? kinds.union([.temporaryKeep]) : kinds))
           try await prompt.reportWiderRules(than: prefix, kinds.isEmpty ? PrefixRule.Kind.removable : kinds)
           try StandardOutput().write("\(PrintableText.escape(prefix)): removed\n")
         }

@@ -65,7 +65,7 @@ struct ValueQuery {
   /// Returns the value's metadata, or throws if there is no value. The connection remains usable.
   func run(over connection: NodeConnection) async throws(CommandError) -> ValueDescription {
     connection.subject = subject
-    let answer = try await connection.sendRequest(.readRequest(.head, key, version), about: version)
+    let answer = try await connection.sendRequest(.readRequest(.head, key, version))
     switch answer.status {
     case 200: return ValueDescription(answer)
     case 404:

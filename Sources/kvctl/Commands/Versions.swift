@@ -113,18 +113,3 @@ extension HTTPRequestHead {
       ?? HTTPRequestHead(method: operation == .head ? "HEAD" : "GET", target: HTTPTarget(key: key.bytes))
   }
 }
-
-extension NodeConnection {
-  /// Requests a value or one of its versions. An earlier release ignores the query, so this throws unless a successful
-  /// response names the requested version.
-  func sendRequest(_ head: HTTPRequestHead, about version: VersionName?) async throws(CommandError) -> HTTPResponseHead
-  {
-    let answer = try await sendRequest(head)
-    if case .number(let number)? = version, (200...299).contains(answer.status),
-      answer.fields[VersionRecord.numberField] != number.description
-    {
-      throw CommandError(.failure, "\(subject): \(endpoint) runs an earlier release, without versions; upgrade it")
-    }
-    return answer
-  }
-}

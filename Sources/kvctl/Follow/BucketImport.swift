@@ -58,7 +58,7 @@ struct BucketImport {
     if !keepsDeletedValues, plan.isMassDeletion(total.deletedCount + count) {
       let seconds = Follow.keepDaysDefault * 86_400
       if context.rules?.keepSeconds(of: context.prefix) ?? 0 < seconds {
-        try await TargetBucket(context: context).keepTemporarily(seconds: seconds)
+        try await TargetBucket(context: context).setRules([.temporaryKeep(TemporaryKeep(seconds: seconds))])
         context.rules = try await TargetBucket(context: context).rules()
       }
       keepsDeletedValues = true

@@ -37,23 +37,13 @@ final class ProgressReporter: Sendable {
       }
       guard let (report, prefix, nodes) = taken else { continue }
       do throws(CommandError) {
-        try await send(report, of: prefix, nodes)
+        _ = try await SettingsClient(nodes).sendRequest(.report(prefix: prefix, report))
         lastFailure = nil
       } catch {
         if exchange(&lastFailure, with: error.message) != error.message {
           Process.writeError("kvctl: \(error.message)\n")
         }
       }
-    }
-  }
-
-  /// Sends a report. A host of an earlier release refuses the details, and then gets the report without them.
-  private func send(_ report: FollowerReport, of prefix: [UInt8], _ nodes: Nodes) async throws(CommandError) {
-    do throws(CommandError) { _ = try await SettingsClient(nodes).sendRequest(.report(prefix: prefix, report)) } catch {
-      guard error.status == .failure, !error.isConflict, report.details != nil else { throw error }
-      var plain = report
-      plain.details = nil
-      _ = try await SettingsClient(nodes).sendRequest(.report(prefix: prefix, plain))
     }
   }
 }

@@ -54,7 +54,7 @@ struct SiteSetup: Sendable {
       _ = try Directory(path: directory.path, making: true)
     }
     let lock = try directory.lock()
-    // The plan has checked the identity in the follower's report, which hosts of an earlier release do not store.
+    // The plan has checked the identity in the follower's report, but a report in format 1 has none.
     if !isNew, !options.acceptsRestore, let accepted = try? directory.readAcceptedSite() {
       try plan.context.checkContinues(accepted, in: plan.site?.identity)
     }

@@ -62,7 +62,7 @@ struct TargetBucket: Sendable {
     }
   }
 
-  /// Returns this cluster's identity; nil if its hosts run an earlier release.
+  /// Returns this cluster's identity; nil if the request fails.
   func identity() async -> SiteIdentity? {
     let (client, target) = (BucketClient(nodes: context.nodes), context.listing.target(of: SiteRequest.identity))
     let text = try? await client.sendRequest("GET", target, subject: "SITE \(context.name)")
@@ -85,44 +85,17 @@ struct TargetBucket: Sendable {
     switch change {
     case .put(let kind, let document): _ = try await sendRequest("PUT", [kind.rawValue: []], document)
     case .delete(let kind): _ = try await sendRequest("DELETE", [kind.rawValue: []])
-    case .close(let prefix): try await close(prefix)
+    case .close(let prefix): try await removeRules([.publicAccess], of: prefix, keepsACL: true)
     }
-  }
-
-  /// Removes a prefix's public rules except that of a canned ACL. An earlier release can only remove them all.
-  private func close(_ prefix: [UInt8]) async throws(CommandError) {
-    do throws(CommandError) { try await removeRules([.publicAccess], of: prefix, keepsACL: true) } catch {
-      guard await someHostLacks(.removalKeepingACL) else { throw error }
-      try await removeRules([.publicAccess], of: prefix)
-    }
-  }
-
-  private func someHostLacks(_ feature: ProtocolLevel.Feature) async -> Bool {
-    let hosts = await ClusterStatusClient(nodes: context.nodes).report().entries.compactMap(\.status)
-    return hosts.contains { !$0.level.has(feature) }
   }
 
   /// Sets the rule that lets only the follower or the import write below the prefix, and a second site's keep rule.
   func beginFollowing(keepsTemporarily: Bool) async throws(CommandError) {
     let rule = Following(source: context.source.address.description)
     guard let seconds = context.policy?.keepSeconds else { return try await setRules([.following(rule)]) }
-    let following = PrefixRule.Effect.following(rule.asSecondSite)
-    if keepsTemporarily { return try await keepTemporarily(seconds: seconds, with: [following]) }
-    try await setRules([.keep(seconds: seconds), following])
-  }
-
-  /// Sets a temporary keep rule. If a host runs a release without such rules, sets an ordinary one, and says so.
-  func keepTemporarily(seconds: Int, with others: [PrefixRule.Effect] = []) async throws(CommandError) {
-    let effects = [.temporaryKeep(TemporaryKeep(seconds: seconds))] + others
-    do throws(CommandError) {
-      try await SettingsClient(context.nodes).change(.setRules(prefix: context.prefix, effects))
-    } catch {
-      guard await someHostLacks(.temporaryKeep) else { return try await setRules(effects) }
-      try await setRules([.keep(seconds: seconds)] + others)
-      Process.writeError(
-        "kvctl: warning: some hosts run an earlier release, so the keep rule stays until you run kvctl rule remove "
-          + "\(ShellWord(context.name)) --keep\n")
-    }
+    let keep: PrefixRule.Effect =
+      keepsTemporarily ? .temporaryKeep(TemporaryKeep(seconds: seconds)) : .keep(seconds: seconds)
+    try await setRules([keep, .following(rule.asSecondSite)])
   }
 
   func endFollowing() async throws(CommandError) { try await removeRules([.following], of: context.prefix) }

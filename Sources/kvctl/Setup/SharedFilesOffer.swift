@@ -71,12 +71,12 @@ struct SharedFilesOffer: Equatable {
     return lines
   }
 
-  /// Fetches a host's sealed offer. Returns no bytes if the host has none, or runs an earlier release.
+  /// Fetches a host's sealed offer. Returns no bytes if the host has none.
   private static func fetch(from endpoint: Endpoint, _ limits: Limits) async throws(CommandError) -> [UInt8] {
     let connection = try await NodeConnection.open([endpoint], limits, subject: "BUNDLE")
     let answer = try await connection.sendRequest(
       HTTPRequestHead(method: "GET", target: HTTPTarget(key: [], query: Array("bundle".utf8))))
-    if [400, 404].contains(answer.status) { return [] }
+    if answer.status == 404 { return [] }
     guard answer.status == 200 else { throw try await connection.failure(answer, method: "GET") }
     return try await connection.receiveText(answer, bytesMax: Bundle.bytesMax)
   }

@@ -75,7 +75,6 @@ struct ClusterStatusClient: Sendable {
       return try ClusterStatusResponse(parsing: try await connection.fetchBody(head, bytesMax: Self.responseBytesMax))
         .hosts
     } catch {
-      // Earlier releases do not support this request.
       return []
     }
   }

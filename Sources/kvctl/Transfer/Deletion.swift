@@ -13,7 +13,7 @@ struct Deletion {
   private var head: HTTPRequestHead {
     if let version { return VersionRequest.remove(key, version).head }
     var head = HTTPRequestHead(method: "DELETE", target: HTTPTarget(key: key.bytes))
-    if let entityTag { head.fields.append("If-Match", entityTag.matchField) }
+    if let entityTag { head.fields.append("If-Match", entityTag.field) }
     return head
   }
 

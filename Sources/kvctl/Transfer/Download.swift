@@ -21,7 +21,7 @@ struct Download {
 
   /// Downloads the whole value and passes it to `write` as it arrives. A checksum mismatch is detected only at the end.
   func run(to write: (RawSpan) throws(CommandError) -> Void) async throws(CommandError) -> Verdict {
-    let answer = try await connection.sendRequest(.readRequest(.get, key, version), about: version)
+    let answer = try await connection.sendRequest(.readRequest(.get, key, version))
     guard answer.status == 200 else { throw try await connection.failure(answer, method: "GET") }
     let checksum = Checksum()
     try await receive(answer, checksum, to: write)
@@ -102,7 +102,7 @@ struct Download {
       head.fields.append("Range", "bytes=\(partial.byteCount)-")
       head.fields.append("If-Range", resumed.field)
     }
-    let answer = try await connection.sendRequest(head, about: version)
+    let answer = try await connection.sendRequest(head)
     let value = ValueDescription(answer)
     switch answer.status {
     case 206 where resumed != nil && value.entityTag == resumed:

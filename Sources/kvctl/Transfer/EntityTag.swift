@@ -29,10 +29,7 @@ struct EntityTag: ExpressibleByArgument, Equatable, Sendable, CustomStringConver
   var digits: String { checksum.description }
 
   /// The quoted tag, for use in a header field.
-  var field: String { "\"\(description)\"" }
-
-  /// An If-Match value that lists both spellings of the tag, so that it matches whichever the node uses.
-  var matchField: String { "\"\(checksum.entityTag)\", \"\(checksum)\"" }
+  var field: String { "\"\(checksum.entityTag)\"" }
 
   /// Returns whether the tag denotes the given checksum.
   func matches(_ other: ValueChecksum) -> Bool { checksum == other }

@@ -59,7 +59,7 @@ final class ResumableUpload {
   }
 
   /// Returns the checksum of the stored value, or nil if the caller must send the file in a single PUT. That is
-  /// necessary for an earlier release, or for a disk without free space for both the parts and the value.
+  /// necessary for a disk without free space for both the parts and the value.
   ///
   /// With `isRetry`, the upload replaces a broken PUT, so even its first request waits for a node to come back.
   func run(isRetry: Bool = false) async throws(CommandError) -> ValueChecksum? {
@@ -135,8 +135,7 @@ final class ResumableUpload {
       } else if [401, 403, 503].contains(answer.status) {
         throw try await connection.failure(answer, method: "GET")
       } else {
-        // The upload has expired or is damaged, or the node runs an earlier release and has responded about the value
-        // instead.
+        // The upload has expired or is damaged.
         self.handle = nil
         connection = try await connect()
       }
@@ -153,13 +152,12 @@ final class ResumableUpload {
   }
 
   private func begin(over connection: NodeConnection) async throws(CommandError) -> HTTPResponseHead {
-    // Uses POST, because earlier releases would treat such a PUT as storing an empty value.
     var head = HTTPRequestHead(method: "POST", target: HTTPTarget(key: key.bytes))
     head.fields = ["Content-Length": "0", Field.complete: "?0", Field.length: "\(status.byteCount)"]
     writeOptions.append(to: &head.fields)
     let answer = try await connection.sendRequest(head)
     // A single PUT needs no free space beyond that of the value it replaces.
-    isResumableUploadDeclined = [405, 501, 507].contains(answer.status)
+    isResumableUploadDeclined = [501, 507].contains(answer.status)
     guard answer.status == 201 else { throw try await connection.failure(answer, method: "POST") }
     handle = answer.fields["Location"]?.split(separator: "=").last.flatMap { UploadHandle(Array($0.utf8)[...]) }
     guard let handle else { throw CommandError(.failure, "PUT \(key): \(connection.endpoint) names no upload") }
@@ -261,9 +259,6 @@ final class ResumableUpload {
   private func cancel() async {
     guard let handle else { return }
     (self.handle, wasCompletedByEarlierRun) = (nil, false)
-    var head = Self.head("DELETE", key, handle)
-    // Version 0.1.0 ignores the query. A condition that never holds keeps that version from deleting the value.
-    head.fields.append("If-Match", "\"upload\"")
-    _ = try? await connect().sendRequest(head)
+    _ = try? await connect().sendRequest(Self.head("DELETE", key, handle))
   }
 }

@@ -8,7 +8,6 @@ struct SettingsClient: Sendable {
   private static let responseBytesMax = 16 << 20
   /// A long timeout, because a change waits for unresponsive hosts.
   private static let responseTimeoutMin = Duration.seconds(60)
-  private static let earlierNameSyntax = "letters, digits, '.', '_' or '-'"
 
   private let nodes: Nodes
 
@@ -17,10 +16,6 @@ struct SettingsClient: Sendable {
   /// Stores an access key in the cluster. Adding the same key again is allowed.
   func add(_ token: Token) async throws(CommandError) {
     do throws(CommandError) { try await change(.addToken, Array("\(token.line)\n".utf8)) } catch {
-      // An earlier release has no error code for a name that only later releases allow.
-      if AccessKeyName.neededFeature(for: token.name) != nil, error.message.contains(Self.earlierNameSyntax) {
-        throw CommandError(.failure, "TOKENS: names such as \(token.name) need 0.15.0 on all hosts; upgrade them first")
-      }
       guard error.status == .unreachable, !error.isUnsent else { throw error }
       throw CommandError(
         .unreachable, "\(error.message); if kvctl access-key list shows \(token.name), revoke it and create it again")
@@ -33,7 +28,7 @@ struct SettingsClient: Sendable {
     guard !absent.isEmpty else { return }
     let (subject, verb) = absent.count == 1 ? ("it", "serves") : ("they", "serve")
     Process.writeError(
-      "kvctl: warning: not confirmed by \(absent.listed) (down, or of an earlier release); "
+      "kvctl: warning: not confirmed by \(absent.listed); "
         + "\(subject) will get the change before \(subject) \(verb) with the others again\n")
   }
 
@@ -65,11 +60,7 @@ struct SettingsClient: Sendable {
     if head.method == "PUT" { head.fields.append("Content-Length", "\(body.count)") }
     let connection = try await NodeConnection.open(nodes.candidates, limits, subject: request.name)
     let answer = try await connection.sendRequest(head, body)
-    guard answer.status == 200 else {
-      let response = try await connection.receiveError(answer, method: head.method)
-      guard response.showsLack(ofRequest: request.name) else { throw connection.failure(response) }
-      throw CommandError(.failure, "\(request.name): \(connection.endpoint) runs an earlier release; upgrade it")
-    }
+    guard answer.status == 200 else { throw try await connection.failure(answer, method: head.method) }
     let text = try await connection.receiveText(answer, method: head.method, bytesMax: Self.responseBytesMax)
     let date = answer.fields["Date"].flatMap { HTTPDate.parse($0, now: .now) }
     do throws(JSONError) { return try SettingsResponse(parsing: text, date: date) } catch {

@@ -44,7 +44,7 @@ final class StreamedValue {
 extension Download {
   /// Downloads the bytes that have not been written to `stream` yet. A checksum mismatch is detected only at the end.
   func run(into stream: StreamedValue) async throws(CommandError) -> Verdict {
-    let answer = try await connection.sendRequest(try head(for: stream), about: version)
+    let answer = try await connection.sendRequest(try head(for: stream))
     let value = ValueDescription(answer)
     let start = stream.byteCount
     switch answer.status {
@@ -81,7 +81,7 @@ extension Download {
         "GET \(key): broke off after \(stream.byteCount) bytes; the node has no checksum of the value to go on by")
     }
     head.fields.append("Range", "bytes=\(stream.byteCount)-")
-    head.fields.append("If-Match", entityTag.matchField)
+    head.fields.append("If-Match", entityTag.field)
     return head
   }
 }

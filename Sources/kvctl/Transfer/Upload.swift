@@ -17,7 +17,7 @@ struct Upload {
 
     func append(to fields: inout HTTPFields) {
       if let contentType { fields.append("Content-Type", contentType) }
-      if let entityTag { fields.append("If-Match", entityTag.matchField) }
+      if let entityTag { fields.append("If-Match", entityTag.field) }
       if isNew { fields.append("If-None-Match", "*") }
       if let idempotencyKey { fields.append(IdempotencyKey.fieldName, idempotencyKey.field) }
     }

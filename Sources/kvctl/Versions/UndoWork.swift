@@ -116,7 +116,7 @@ final class UndoWork: Sendable {
     switch (step.current?.name, step.current?.entityTag) {
     case (nil, _): head.fields.append("If-None-Match", "*")
     case (.number(let number)?, _): head.fields.append(VersioningOptions.expectedField, number.description)
-    case (.null?, let entityTag?): head.fields.append("If-Match", entityTag.matchField)
+    case (.null?, let entityTag?): head.fields.append("If-Match", entityTag.field)
     case (.null?, nil):
       throw CommandError(
         .failure, "\(context.label) \(step.key): its value has neither an id nor a checksum, and stays")

@@ -51,13 +51,7 @@ final class VersionListing {
     -> KeyVersionPage
   {
     let answer = try await connection.sendRequest(VersionRequest.list(request).head)
-    // An earlier release ignores the query, and answers with the key's value or its absence.
-    let earlier = CommandError(.failure, "VERSIONS: \(connection.endpoint) runs an earlier release; upgrade it")
-    guard answer.status != 404, !answer.fields.contains("Last-Modified") else { throw earlier }
-    guard answer.status == 200 else {
-      let response = try await connection.receiveError(answer, method: "GET")
-      throw response.showsLack(ofRequest: "VERSIONS") ? earlier : connection.failure(response)
-    }
+    guard answer.status == 200 else { throw try await connection.failure(answer, method: "GET") }
     let text = try await connection.receiveText(answer, bytesMax: pageBytesMax)
     do throws(JSONError) { return try KeyVersionPage(parsing: text) } catch {
       throw CommandError(.failure, "VERSIONS: the answer of \(connection.endpoint) cannot be read: \(error)")

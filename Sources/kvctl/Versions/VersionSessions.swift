@@ -14,7 +14,7 @@ struct VersionSessions {
     let subject = "STAT \(version.key)"
     let fields = try await connections.withConnection(nodes.candidates(for: version.key), subject: subject) {
       (connection) async throws(CommandError) -> HTTPFields in
-      let answer = try await connection.sendRequest(.readRequest(.head, version.key, version.name), about: version.name)
+      let answer = try await connection.sendRequest(.readRequest(.head, version.key, version.name))
       guard answer.status == 200 || answer.status == 404 else {
         throw try await connection.failure(answer, method: "HEAD")
       }
