@@ -7,19 +7,13 @@ package struct ErrorResponse: Sendable {
   package let status: Int
   /// The first line of the body, safe for a terminal. Empty if there is no body.
   package let line: String
-  /// The value of the `Kvnode-Error` header. Nodes of 0.11.0 and earlier never send it.
-  let statedCode: String?
+  /// The code in the `Kvnode-Error` header; nil if there is none, or this release does not know it.
+  package let code: Failure.Code?
 
   /// Reads a response from its head and its body.
   package init(status: Int, _ fields: HTTPFields, text: ArraySlice<UInt8>) {
     self.status = status
     line = PrintableText.sanitize(text.prefix { $0 != UInt8(ascii: "\n") && $0 != UInt8(ascii: "\r") })
-    statedCode = fields[PeerProtocol.errorCodeField]
-  }
-
-  /// The code that the node stated, or a guess if it stated none. Nil for a code that this release does not know.
-  package var code: Failure.Code? {
-    guard let statedCode else { return guessedCode }
-    return Failure.Code(rawValue: statedCode)
+    code = fields[PeerProtocol.errorCodeField].flatMap(Failure.Code.init)
   }
 }

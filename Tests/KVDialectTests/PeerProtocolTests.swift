@@ -217,15 +217,9 @@ private func lines(_ lines: String...) -> String { lines.map { $0 + "\r\n" }.joi
     #expect(failure == Failure(kind, message))
   }
 
-  @Test(arguments: [
-    ("node1 does not show that it knows the secret of node2 (Secret=)", true),
-    ("192.0.2.11 is not allowed (AllowedPeers=)", true),
-    ("the connection must be encrypted (Required= in [TLS])", true),
-    ("only nodes of this cluster may ask that", false),
-    ("192.0.2.11 is not node2's own host, and no other is allowed yet: on node2 list [Peers]", false),
-  ])
-  func aHostThatDoesNotListThisOneYetDeniesNoAccess(reason: String, isDenied: Bool) {
-    let failure = PeerProtocol.failure(status: 403, text: Array("MESSAGE: \(reason)\n".utf8)[...], from: owner)
+  @Test(arguments: [("peer-denied", true), ("encryption-required", true), ("other", false)])
+  func aHostThatDoesNotListThisOneYetDeniesNoAccess(code: String, isDenied: Bool) {
+    let failure = PeerProtocol.failure(status: 403, ["Kvnode-Error": code], text: [], from: owner)
     #expect(failure.peerCause == (isDenied ? .accessDenied : nil))
   }
 

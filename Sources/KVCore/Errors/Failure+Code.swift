@@ -14,12 +14,10 @@ extension Failure {
     case peerDenied = "peer-denied"
     /// The body does not have a digest that the request stated.
     case wrongDigest = "wrong-digest"
-    /// An owner runs an earlier release, which supports none of the algorithms of the stated digests.
-    case unsupportedDigest = "unsupported-digest"
     /// The key is too long to have versions.
     case keyTooLong = "key-too-long"
 
-    /// The header's value for a 400, 401 or 403 without a code. Its presence keeps the receiver from guessing a code.
+    /// The header's value for a 400, 401 or 403 without a code.
     package static let unspecified = "other"
   }
 

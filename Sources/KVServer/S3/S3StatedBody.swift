@@ -51,8 +51,7 @@ struct S3StatedBody {
 
   /// Converts the store's refusal of a stated digest to the S3 error. Other errors are returned unchanged.
   static func translatedError(_ error: ExchangeError, _ payload: S3Payload) -> ExchangeError {
-    guard case .refused(let failure) = error, failure.code == .wrongDigest || failure.code == .unsupportedDigest
-    else { return error }
+    guard case .refused(let failure) = error, failure.code == .wrongDigest else { return error }
     return ExchangeError(Self.error(failure, payload))
   }
 
@@ -60,9 +59,6 @@ struct S3StatedBody {
   static func error(_ failure: Failure, _ payload: S3Payload) -> S3Error {
     if case .signed = payload, failure.wrongDigest == .sha256 {
       return S3Error(.contentSHA256Mismatch, failure.message)
-    }
-    if failure.code == .unsupportedDigest {
-      return S3Error(.notImplemented, "a host of an earlier release cannot check XXHASH: upgrade all hosts")
     }
     return S3Error(.badDigest, failure.message)
   }
@@ -75,11 +71,7 @@ extension [StatedDigest] {
       if other.bytes == digest.bytes { return }
       throw S3Error(.badDigest, "the request states two different digests by \(digest.algorithm.rawValue)")
     }
-    // An earlier release ignores XXHASH beside an algorithm that it knows, and refuses a header that has nothing else.
-    let isXXHash = [.xxhash64, .xxhash3, .xxhash128].contains(digest.algorithm)
-    append(
-      StatedDigest(field: isXXHash ? "Repr-Digest" : "Content-Digest", algorithm: digest.algorithm, bytes: digest.bytes)
-    )
+    append(StatedDigest(field: "Content-Digest", algorithm: digest.algorithm, bytes: digest.bytes))
   }
 }
 
