@@ -38,7 +38,6 @@ extension ListRequest {
       throw Failure(.badRequest, "LIST: no key is longer than \(Key.bytesMax) bytes")
     }
     relayMark = try PeerProtocol.mark(head.fields)
-    if format == .json, EarlierClient.isSender(head.fields) { format = .keysAlone }
   }
 
   private mutating func read(_ parameter: HTTPQuery.Parameter) throws(Failure) {

@@ -8,10 +8,9 @@ extension HTTPDialect {
   /// rule authorizes the client.
   package static func encode(
     _ response: Response, keepAlive: Bool, headOnly: Bool, now: HTTPDate, crossOrigin: HTTPFields = [:],
-    withBareTags: Bool = false, isOfPublic: Bool = false, value: [UInt8] = []
+    isOfPublic: Bool = false, value: [UInt8] = []
   ) -> [UInt8] {
     var (head, text) = parts(response, now: now)
-    if withBareTags { head.fields = EarlierClient.translated(head.fields) }
     if isOfPublic { head.fields = publicFields(of: head.fields) }
     if !text.isEmpty && !head.fields.contains("Content-Type") {
       head.fields.append("Content-Type", "text/plain; charset=utf-8")

@@ -141,9 +141,17 @@ package struct ListPage: Equatable, Sendable {
     }
   }
 
+  /// The page as `{"keys":[…],"next":…}`.
+  private var keysOnlyJSON: [UInt8] {
+    var keys: [String] = []
+    for case .value(let value) in entries { keys.append("\"\(Self.encoded(value.key))\"") }
+    let next = next.map { ",\"next\":\"\(ListToken.encode($0))\"" } ?? ""
+    return Array("{\"keys\":[\(keys.joined(separator: ","))]\(next)}\n".utf8)
+  }
+
   /// The page as
   /// `{"values":[{"key":…,"size":…,"time":…,"etag":…,"tag":…,"type":…,"undecided":…},…],"keys":[…],"prefixes":[…],"next":…}`.
-  /// Keys are percent-encoded as in a path. Programs written for the first release read only `keys`.
+  /// Keys are percent-encoded as in a path.
   private var json: [UInt8] {
     var text = "{\"values\":["
     var groups: [String] = []

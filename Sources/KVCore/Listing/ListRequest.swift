@@ -7,7 +7,7 @@ package struct ListRequest: Equatable, Sendable {
     case json
     /// One line per entry, for shell scripts and between nodes.
     case lines
-    /// JSON with the keys alone, as `EarlierClient` reads it.
+    /// JSON with the keys alone.
     case keysAlone = "keys"
   }
 

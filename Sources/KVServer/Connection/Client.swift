@@ -213,7 +213,7 @@ struct Client: ~Copyable {
     if let more = body.answerFields { fields.append(contentsOf: more) }
     return HTTPDialect.encode(
       response, keepAlive: exchange.keepsAlive, headOnly: exchange.wantsHeadOnly, now: .now, crossOrigin: fields,
-      withBareTags: exchange.wantsBareTags, isOfPublic: responseOptions.isOfPublic, value: value)
+      isOfPublic: responseOptions.isOfPublic, value: value)
   }
 
   /// Records that the whole value has been passed to the kernel, which will deliver it. Until this call, anything that

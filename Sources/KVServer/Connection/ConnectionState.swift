@@ -31,8 +31,6 @@ struct ConnectionState: ~Copyable {
     var takesInterimAnswers = false
     /// Whether the client wants only the head of the response.
     var wantsHeadOnly = false
-    /// Whether the client understands entity tags only as bare digits.
-    var wantsBareTags = false
   }
 
   /// The phase of the current exchange.

@@ -136,8 +136,7 @@ private func arrival(
       ConnectionState.Exchange(
         dialect: .http, keepsAlive: head.keepAlive && head.version == .http11,
         awaitsContinue: head.expectsContinue, takesInterimAnswers: HTTPDialect.acceptsInterimResponses(head),
-        wantsHeadOnly: head.method == "HEAD",
-        wantsBareTags: EarlierClient.isSender(head.fields)))
+        wantsHeadOnly: head.method == "HEAD"))
     do throws(Failure) {
       if let refusal = crossOrigin.refusalOfHost(head) {
         // Nodes present no access key, and use only the names in the peer list.

@@ -89,19 +89,15 @@ enum KeyCompletion {
     }
     return isPrintable ? String(decoding: key, as: UTF8.self) : nil
   }
-
-  /// Returns whether the text is free of characters that are special to any shell.
-  static func isShellSafe(_ text: String) -> Bool {
-    text.utf8.allSatisfy { $0 >= 0x80 || HTTPByte.isUnreserved($0) || "/%+,".utf8.contains($0) } && !text.hasPrefix("~")
-  }
 }
 
 extension CompletionKind {
   /// Completes the keys stored in the cluster.
   static var keys: CompletionKind {
-    .custom { words, index, rawWord in
-      let unquoted = Process.environment(KeyCompletion.wordVariable).map { String($0.unicodeScalars.dropFirst()) }
-      let word = unquoted ?? rawWord
+    .custom { words, index, _ in
+      // Only `CompletionScript`'s functions set the variable. Any other script might run commands that are in keys.
+      guard let marked = Process.environment(KeyCompletion.wordVariable) else { return [] }
+      let word = String(marked.unicodeScalars.dropFirst())
       let options = words.prefix { $0 != "--" }
       let isEncoded = options.contains("-e") || options.contains("--encoded")
       // Before a `--`, a key such as `-r` would be parsed as an option.
@@ -110,9 +106,7 @@ extension CompletionKind {
       guard isAllowed(word), let prefix = isEncoded ? try? PercentCoding.decode(typed.span) : typed else { return [] }
       let keys = CompleteKeys.candidates(
         prefix, (try? NodeOptions.parse(Self.connectionArguments(in: words))) ?? NodeOptions())
-      let texts = keys.compactMap { KeyCompletion.literal(isEncoded ? PercentCoding.encode($0) : $0) }.filter(isAllowed)
-      // A completion script saved from an earlier release evaluates the completions, so it gets only inert ones.
-      return unquoted == nil ? texts.filter(KeyCompletion.isShellSafe) : texts
+      return keys.compactMap { KeyCompletion.literal(isEncoded ? PercentCoding.encode($0) : $0) }.filter(isAllowed)
     }
   }
 

@@ -66,8 +66,8 @@ kvctl_script() { "$KVCTL" --generate-completion-script "$1"; }
 # bats test_tags=slow,needs:fish
 @test "fish inserts keys quoted" { completes fish; }
 
-@test "a script of an earlier release, which evaluates keys, is offered only harmless ones; none looks like an option" {
-  assert_equal $'docs/\npair/\nper%41' "$(SAP_SHELL=bash "$KVCTL" ---completion get -- positional@0 2 0 kvctl get '')"
+@test "a script that might evaluate keys is offered none, and no completion looks like an option" {
+  assert_equal '' "$(SAP_SHELL=bash "$KVCTL" ---completion get -- positional@0 2 0 kvctl get '')"
   assert_equal $'\'first\ndocs/\npair/\nper%41\ntwo words/\n~root' \
     "$(KVCTL_COMPLETING=: "$KVCTL" ---completion get -- positional@0 2 0 kvctl get '')"
   assert_equal -r "$(KVCTL_COMPLETING=:- "$KVCTL" ---completion get -- positional@0 3 0 kvctl get -- -)"
