@@ -45,8 +45,10 @@ extension ListRequest {
     switch parameter.name {
     case "list": break
     case "start":
-      // Clients of earlier releases send a key instead of a token.
-      from = ListToken.decode(parameter.value) ?? parameter.value
+      guard let key = parameter.value.isEmpty ? [] : ListToken.decode(parameter.value) else {
+        throw Failure(.badRequest, "start= is not a page's next; use from= to start at a key")
+      }
+      from = key
     case "from": from = parameter.value
     case "limit":
       guard let limit = Int(decimalDigits: text), (1...Self.entriesMax).contains(limit) else {

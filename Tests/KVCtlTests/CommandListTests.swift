@@ -5,18 +5,11 @@ import Testing
 
 /// The names of kvctl's commands, and how `kvctl --help` lists them.
 @Suite struct CommandListTests {
-  @Test(arguments: [["new", "app", "--bucket", "photos"], ["list", "--json"], ["revoke", "app"]])
-  func tokenIsAnAliasOfAccessKey(arguments: [String]) throws {
-    let command = try Kvctl.parseAsRoot(["access-key"] + arguments)
-    #expect(type(of: command)._commandName == arguments[0])
-    #expect(Kvctl.parsedDescription(of: ["token"] + arguments) == "\(command)")
-  }
-
   /// ArgumentParser derives a command's name from its type unless it is stated, so renaming a type can break scripts.
   @Test func releasedCommandNamesStillExist() {
     let released = """
       put get cat sync cp mv del stat ls du versions undelete undo purge where status init join host reset layout disk \
-      bucket token rule history cert check adopt follow unfollow follower compress backup verify-backup restore \
+      bucket access-key rule history cert check adopt follow unfollow follower compress backup verify-backup restore \
       snapshot bench
       """
     let names = Kvctl.configuration.subcommands.flatMap { [$0._commandName] + $0.configuration.aliases }
@@ -32,7 +25,7 @@ import Testing
     let headings = help.split(separator: "\n").filter { $0.hasSuffix("SUBCOMMANDS:") || $0 == "OPTIONS:" }
     let groups = Kvctl.configuration.groupedSubcommands.map { "\($0.name.uppercased()) SUBCOMMANDS:" }
     #expect(headings.map(String.init) == groups + ["OPTIONS:"])
-    #expect(help.contains("\n  access-key, token "))
+    #expect(help.contains("\n  access-key "))
   }
 
   @Test func followerIsHiddenButStillParses() throws {

@@ -5,23 +5,10 @@ import Testing
 @testable import kvctl
 
 @Suite struct RuleOptionsTests {
-  @Test(arguments: ["--quota", "--size"])
-  func bothSpellingsSetAndRemoveAQuota(option: String) throws {
-    #expect(try RuleOptions.parse([option, "1M"]).effects() == [.quota(bytes: 1 << 20)])
-    #expect(try RuleKindFlags.parse([option]).kinds() == [.quota])
-  }
-
-  @Test func bothSpellingsTogetherAreRefused() throws {
-    let options = try RuleOptions.parse(["--quota", "1M", "--size", "1M"])
-    let flags = try RuleKindFlags.parse(["--quota", "--size"])
-    #expect(throws: CommandError.self) { try options.effects() }
-    #expect(throws: CommandError.self) { try flags.kinds() }
-  }
-
-  @Test func theHelpShowsOnlyTheNewSpelling() {
-    for help in [SetRule.helpMessage(), RuleCommand.Remove.helpMessage()] {
-      #expect(help.contains("--quota") && !help.contains("--size"))
-    }
+  @Test func aQuotaIsSetAndRemovedUnderOneName() throws {
+    #expect(try RuleOptions.parse(["--quota", "1M"]).effects() == [.quota(bytes: 1 << 20)])
+    #expect(try RuleKindFlags.parse(["--quota"]).kinds == [.quota])
+    #expect(throws: (any Error).self) { try RuleOptions.parse(["--size", "1M"]) }
   }
 
   @Test func aListedQuotaIsDescribedFromItsFields() {

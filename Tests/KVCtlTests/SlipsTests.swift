@@ -36,8 +36,10 @@ import Testing
 
   @Test(arguments: [
     ("rule set a/ --expire 7d --expire=1h", ["--expire is given 2 times, and only the last counts: --expire=1h"]),
-    ("token new a --allow read --allow list", ["--allow is given 2 times, and only the last counts: --allow list"]),
-    ("token new a --bucket one --bucket two", []), ("ls --node a --node b", []),
+    (
+      "access-key new a --allow read --allow list", ["--allow is given 2 times, and only the last counts: --allow list"]
+    ),
+    ("access-key new a --bucket one --bucket two", []), ("ls --node a --node b", []),
     ("rule set --yes a/ --yes --keep 1d --keep 1d", []),
   ])
   func onlyARepeatThatIsDroppedGetsAWarning(line: String, warnings: [String]) {

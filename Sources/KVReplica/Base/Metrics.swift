@@ -203,11 +203,7 @@ package final class Metrics: Sendable {
   }
 
   private func writeRefusals(_ state: State, to text: inout PrometheusText) {
-    // Queries for earlier releases use both forms, so neither can be dropped.
-    text.begin(
-      "kvnode_connections_refused_total", .counter,
-      "Refused connections by reason. The series without a reason is their total: exclude it from sums.")
-    text.sample("kvnode_connections_refused_total", [], Double(state.refusedConnections.values.reduce(0, +)))
+    text.begin("kvnode_connections_refused_total", .counter, "Refused connections, by reason.")
     for reason in ConnectionRefusal.allCases {
       text.sample(
         "kvnode_connections_refused_total", [("reason", reason.rawValue)],

@@ -107,7 +107,7 @@ struct RuleCommand: ParsableCommand {
 
     func run() throws {
       try exitingOnError { () throws(CommandError) in
-        let (prefix, kinds) = (try prefix.parse(), try flags.kinds())
+        let (prefix, kinds) = (try prefix.parse(), flags.kinds)
         let (nodes, asks) = (try nodeOptions.load(), !yes)
         let prompt = SettingsClient(nodes)
         try Runtime.run { () async throws(CommandError) in

@@ -2,11 +2,11 @@ import ArgumentParser
 import KVCore
 import KVLinux
 
-/// `kvctl access-key`. Its released name `kvctl token` remains as an alias.
+/// `kvctl access-key`.
 struct TokenCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "access-key", abstract: "Create, list and revoke access keys.",
-    subcommands: [NewToken.self, List.self, Revoke.self], aliases: ["token"])
+    subcommands: [NewToken.self, List.self, Revoke.self])
 
   /// `kvctl access-key list`.
   struct List: ParsableCommand {

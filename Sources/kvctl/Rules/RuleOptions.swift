@@ -18,10 +18,6 @@ struct RuleOptions: ParsableArguments {
       valueName: "size"))
   var quota: String?
 
-  /// The older spelling of `--quota`.
-  @Option(help: .hidden)
-  var size: String?
-
   @Flag(
     name: .customLong("public"), help: "Let every client read values without an access key. Listing still needs one.")
   var isPublic = false
@@ -33,14 +29,13 @@ struct RuleOptions: ParsableArguments {
   var origins: String?
 
   func validate() throws {
-    if expire == nil, keep == nil, quota == nil, size == nil, !isPublic, origins == nil {
+    if expire == nil, keep == nil, quota == nil, !isPublic, origins == nil {
       throw ValidationError("name a rule: --keep, --expire, --quota, --public or --origins")
     }
   }
 
   /// Parses the options that were given. The expiry, if there is one, is the first element.
   func effects() throws(CommandError) -> [PrefixRule.Effect] {
-    guard quota == nil || size == nil else { throw .bothQuotaSpellings }
     var effects: [PrefixRule.Effect] = []
     if let expire {
       effects.append(.expiry(try CommandError.parsingArgument("--expire", expire, Expiry.init(parsingSpan:))))
@@ -48,9 +43,8 @@ struct RuleOptions: ParsableArguments {
     if let keep {
       effects.append(.keep(seconds: try CommandError.parsingArgument("--keep", keep, Expiry.seconds(withUnit:))))
     }
-    if let text = quota ?? size {
-      let option = quota == nil ? "--size" : "--quota"
-      effects.append(.quota(bytes: try CommandError.parsingArgument(option, text, QuotaRule.bytes(in:))))
+    if let quota {
+      effects.append(.quota(bytes: try CommandError.parsingArgument("--quota", quota, QuotaRule.bytes(in:))))
     }
     if isPublic { effects.append(.publicAccess(PublicAccess([.read]))) }
     if let origins {
@@ -71,10 +65,6 @@ struct RuleKindFlags: ParsableArguments {
   @Flag(help: "Remove its quota.")
   var quota = false
 
-  /// The older spelling of `--quota`.
-  @Flag(help: .hidden)
-  var size = false
-
   @Flag(help: "Remove its origins.")
   var origins = false
 
@@ -84,19 +74,12 @@ struct RuleKindFlags: ParsableArguments {
   @Flag(help: "Remove its rule that only a follower writes there; see also kvctl unfollow.")
   var follow = false
 
-  /// Returns the kinds that were named. An empty set stands for all kinds.
-  func kinds() throws(CommandError) -> Set<PrefixRule.Kind> {
-    guard !(quota && size) else { throw .bothQuotaSpellings }
+  /// The kinds that were named. An empty set stands for all kinds.
+  var kinds: Set<PrefixRule.Kind> {
     let named: [(isGiven: Bool, kind: PrefixRule.Kind)] = [
-      (expire, .expiry), (isPublic, .publicAccess), (quota || size, .quota), (origins, .origins), (keep, .keep),
+      (expire, .expiry), (isPublic, .publicAccess), (quota, .quota), (origins, .origins), (keep, .keep),
       (follow, .following),
     ]
     return Set(named.filter(\.isGiven).map(\.kind))
-  }
-}
-
-extension CommandError {
-  fileprivate static var bothQuotaSpellings: CommandError {
-    CommandError(.usage, "--size is the older spelling of --quota; give only --quota")
   }
 }

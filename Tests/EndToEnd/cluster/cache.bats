@@ -165,7 +165,7 @@ flip() { printf 'not so' | dd of="$1" bs=1 seek="$2" conv=notrunc status=none; }
 @test "a cached value needs the same token" {
   start
   warm "$key"
-  "$KVCTL" token new reader --allow read --file "$PWD/tokens" >token
+  "$KVCTL" access-key new reader --allow read --file "$PWD/tokens" >token
   configure 2 access '[Access]' "Tokens=$PWD/tokens" Anonymous=none AllowedPeers=127.0.0.0/8
   restart true
   has_loaded

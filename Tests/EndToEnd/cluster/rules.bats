@@ -72,7 +72,7 @@ teardown() {
 }
 
 @test "a key manages the rules below its prefix, and sees only those that touch it" {
-  (umask 077 && kvctl token new owner --bucket photos --allow all >owner.token && kvctl token new user --bucket photos >user.token)
+  (umask 077 && kvctl access-key new owner --bucket photos --allow all >owner.token && kvctl access-key new user --bucket photos >user.token)
   kvctl rule set secret/ --public
   ends_with 0 kvctl rule set photos/tmp/ --expire 1d --yes --token-file owner.token
   ends_with 1 kvctl rule set photo --public --token-file owner.token

@@ -133,7 +133,7 @@ go_back() {
   configure all full '[Node]' MinFree=1000T
   start_cluster
   assert_equal 507 "$(http -X PUT -d more "$(url 1 more)")"
-  kvctl token revoke thief
+  kvctl access-key revoke thief
   assert_equal 401 "$(http --user "thief:$MAIN_SECRET-thief" "$(url 2 docs/plan)")"
   kvctl rule set tmp/ --expire 1s --yes
   kvctl rule remove docs/ --yes
@@ -183,7 +183,7 @@ go_back() {
   rm -f "$CLUSTER"/data?/restored
   mkdir -p "$CLUSTER"/data{1,2,3}/staging
   for node in 1 2 3; do start_node "$node"; done
-  eventually 60 kvctl token revoke app
+  eventually 60 kvctl access-key revoke app
   start_node 4
   assert_matches '401|503' "$(http --user "app:$MAIN_SECRET-app" "$(url 4 docs/plan)")"
   await_cluster

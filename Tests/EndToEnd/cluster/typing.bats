@@ -141,7 +141,7 @@ utf16() { iconv --to-code UTF-16; }
 }
 
 @test "a token is the same in each form that editors save" {
-  token=$("$KVCTL" token new admin --allow all --file tokens)
+  token=$("$KVCTL" access-key new admin --allow all --file tokens)
   sed -i '1s/^/\xef\xbb\xbf/; s/$/ \r/' tokens
   configure 1 access '[Access]' "Tokens=$PWD/tokens" Anonymous=none
   start_healthy

@@ -71,7 +71,7 @@ values_on() { find "$CLUSTER/mnt/node1/$1/kvnode/values" -name 'many%2F*' -size 
 
 @test "the set-up has three copies on eight disks, keys in the cluster, and serves no stranger" {
   assert_equal 8 "$(kvctl disk list | grep -cE '^node[1-4]/[12] +ok ')"
-  assert_equal 'admin main' "$(kvctl token list | awk '$2 == "cluster" { print $1 }' | sort | xargs)"
+  assert_equal 'admin main' "$(kvctl access-key list | awk '$2 == "cluster" { print $1 }' | sort | xargs)"
   kvctl put key value
   on_all_copies has_all_copies key key value
   assert_equal 401 "$(http "$(url 2 key)")"
@@ -129,7 +129,7 @@ by_certificate() { http --cacert ca/authority.pem --cert ca/backup.pem --key ca/
   # The hosts still accept each other's certificates.
   kvctl put key value
   on_all_copies has_all_copies key key value
-  kvctl token revoke backup
+  kvctl access-key revoke backup
   assert_equal '401 401' "$(by_certificate 1) $(by_certificate 3)"
 }
 

@@ -133,7 +133,7 @@ count_at() { find "$CLUSTER/data$1/values" -type f -name 'tree*' | wc -l; }
   reload_and_wait 2
   ends_with 0 at 1 status
   assert_matches 'a setting differs: Region= is unset on node1 and node3; elsewhere on node2' "$output"
-  token=$(at 3 token new forgotten --allow read --s3 --file "$CLUSTER/node3/tokens")
+  token=$(at 3 access-key new forgotten --allow read --s3 --file "$CLUSTER/node3/tokens")
   configure 3 loose '[Access]' Anonymous=read:secret/ '[TLS]' Required=clients
   reload_and_wait 3
   ends_with 1 at 1 status

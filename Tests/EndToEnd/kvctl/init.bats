@@ -43,7 +43,7 @@ teardown() { kill_cluster; }
   ends_with 1 at 1 init "${THREE[@]}" --ssh --require-tls
   files | diff before -
   # A key that was revoked stays so.
-  at 1 token revoke admin
+  at 1 access-key revoke admin
   ends_with 0 at 1 init "${THREE[@]}" --ssh
   assert_equal 401 "$(answer 1 key --user "admin:$secret")"
 }
@@ -194,7 +194,7 @@ teardown() { kill_cluster; }
 @test "a new authority makes a stolen host's keys worthless, also after a run that broke off" {
   at 1 init "${THREE[@]}" --ssh
   cp -a "$CLUSTER/node3" stolen
-  at 2 token new kept --allow list --file "$CLUSTER/node2/tokens" >kept.token
+  at 2 access-key new kept --allow list --file "$CLUSTER/node2/tokens" >kept.token
   ends_with 64 at 2 cert renew --new-authority
   touch "$CLUSTER/node3.broken"
   ends_with 1 at 2 cert renew --new-authority --ssh

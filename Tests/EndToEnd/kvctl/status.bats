@@ -123,7 +123,7 @@ lacks_copies() { [[ $(kvctl status 2>&1) =~ "fewer copies than they should, for 
 # The hosts of the README's cluster all have the same keys.
 # bats test_tags=only:by-hand
 @test "a host that wants a token is not taken for one that is down" {
-  kvctl token new admin --allow all --file tokens >token
+  kvctl access-key new admin --allow all --file tokens >token
   chmod 600 token
   configure 3 access '[Access]' "Tokens=$PWD/tokens" Anonymous=read AllowedPeers=127.0.0.0/8
   reload 3

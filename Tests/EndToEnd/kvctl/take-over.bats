@@ -40,7 +40,7 @@ keep_asking() {
 @test "a cluster with tokens, a secret and a public certificate is taken over while it serves, and then takes a host" {
   local node
   make_public_certificate live DNS:s3.example.org
-  (umask 077 && head -c 32 /dev/urandom | base64 >secret && touch tokens && "$KVCTL" token new app --allow all --s3 --file tokens >app.token)
+  (umask 077 && head -c 32 /dev/urandom | base64 >secret && touch tokens && "$KVCTL" access-key new app --allow all --s3 --file tokens >app.token)
   chmod 640 live/privkey.pem
   for node in 1 2 3; do
     cp -p tokens "$CLUSTER/node$node"

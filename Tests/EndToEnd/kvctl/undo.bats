@@ -165,7 +165,7 @@ teardown() { kill_undoer; }
   for key in a a c d e new; do as "$app" write "$docs/$key" stolen; done
   as "$app" kvctl del "$docs/b"
   write "$docs/c" mended
-  kvctl token revoke "$app"
+  kvctl access-key revoke "$app"
   ends_with 0 kvctl undo --token "$app" --since "$before" --yes
   assert_matches '4 values restored, 1 value deleted, 1 left out$' "$output"
   assert_matches "$docs/c: another client has written it since" "$stderr"

@@ -33,7 +33,7 @@ skip_after_failure() { [ ! -e "$BATS_FILE_TMPDIR/failed" ] || skip "a test befor
 note_failure() {
   [ -z "${BATS_TEST_COMPLETED:-}" ] || return 0
   touch "$BATS_FILE_TMPDIR/failed"
-  on "$1" sh -c 'kvctl status; kvctl disk list; kvctl token list' || true
+  on "$1" sh -c 'kvctl status; kvctl disk list; kvctl access-key list' || true
   journal node1 --unit=kvnode.service --priority=info --lines=40
 }
 

@@ -152,7 +152,7 @@ has_values() { on "$1" sh -ec 'for number in $(cat); do [ "$(kvctl cat "photos/s
 
 @test "the second site follows again, and takes back what a thief then deletes" {
   local before
-  on node1 kvctl token revoke second
+  on node1 kvctl access-key revoke second
   carry_key node1 node4
   typed node4 docs/second-site.md 'There, as root'
   await_complete node4

@@ -211,9 +211,9 @@ EOF
   if [[ $SETUP == readme ]]; then
     configure all closed '[Access]' Anonymous=none
     start_cluster
-    token=$(kvctl token new looker --allow all)
+    token=$(kvctl access-key new looker --allow all)
   else
-    token=$("$KVCTL" token new looker --allow all --file "$PWD/tokens")
+    token=$("$KVCTL" access-key new looker --allow all --file "$PWD/tokens")
     configure all tokens '[Access]' "Tokens=$PWD/tokens" Anonymous=none AllowedPeers=127.0.0.0/8
     start_cluster
   fi

@@ -1,4 +1,4 @@
-# Details that programs written against earlier releases, browsers and CDNs rely on.
+# Details that scripts, browsers and CDNs rely on.
 
 # shellcheck disable=SC2154 # support.bash and bats set variables.
 
@@ -20,13 +20,16 @@ setup() {
 
 ask() { curl --silent --show-error --fail "$@"; }
 
-@test "a listing has keys, and starts at a key" {
+@test "a listing has keys, and starts at a key only with from=" {
   for key in list/a list/c; do put 1 "$key" value; done
-  assert_equal '["list/c"]' "$(ask "$(url 1 'list/?list&start=list/b')" | jq -c .keys)"
+  assert_equal '["list/c"]' "$(ask "$(url 1 'list/?list&from=list/b')" | jq -c .keys)"
+  assert_equal '{"keys":["list/a","list/c"]}' "$(ask "$(url 1 'list/?list&format=keys')")"
+  assert_matches 'use from= to start at a key' "$(curl --silent "$(url 1 'list/?list&start=list/b')")"
 }
 
-@test "the admin port has refused connections without labels, and answers programs under any name" {
-  assert_metric 1 kvnode_connections_refused_total 0
+@test "the admin port counts each refused connection in one series, and answers programs under any name" {
+  assert_metric 1 'kvnode_connections_refused_total{reason="too_many"}' 0
+  assert_equal 0 "$(ask http://127.0.0.1:7777/metrics | grep -c '^kvnode_connections_refused_total ')"
   assert_equal node1 "$(ask -H 'Host: other.example' http://127.0.0.1:7777/status | jq -r '.nodes[0].node')"
 }
 

@@ -182,8 +182,8 @@ is_known() {
     assert_equal 404 "$(http -X DELETE -H "$stranger" "$(url 4 "$upload")")"
     assert_matches 'another access key' "$(cat body)"
   done
-  KVNODE_TOKEN=$MAIN_SECRET "$KVCTL" token revoke own --node 127.0.0.1
-  KVNODE_TOKEN=$MAIN_SECRET "$KVCTL" token new own --allow all --secret-file - --node 127.0.0.1 <<<"$second"
+  KVNODE_TOKEN=$MAIN_SECRET "$KVCTL" access-key revoke own --node 127.0.0.1
+  KVNODE_TOKEN=$MAIN_SECRET "$KVCTL" access-key new own --allow all --secret-file - --node 127.0.0.1 <<<"$second"
   eventually 30 is_known "$second"
   assert_equal 201 "$(append 2 0 300000 1 -H "Authorization: Bearer $second")"
   assert_equal 404 "$(append 2 0 300000 1 -H "Authorization: Bearer $other")"

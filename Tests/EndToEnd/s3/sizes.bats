@@ -106,15 +106,11 @@ uses_its_versions() { uses "$(versions | jq 'map([.size // 0, 4096] | max) | add
 @test "the status and the metrics name a prefix at 90 %, and only the administrator changes its size" {
   KVNODE_CONFIG=$CLUSTER/node1.conf EXAMPLE_PROGRAMS=${KVCTL%/*} example docs/sizes.md 'Give a bucket'
   for size in 0 500 1TB -1G 9999999T ''; do
-    for option in --quota --size; do
-      run -64 kvctl rule set bucket/ "$option=$size"
-      assert_matches "$option" "$output"
-    done
+    run -64 kvctl rule set bucket/ "--quota=$size"
+    assert_matches --quota "$output"
   done
-  run -64 kvctl rule set bucket/ --quota 1G --size 1G
-  assert_equal 'kvctl: --size is the older spelling of --quota; give only --quota' "$output"
   kvctl put bucket/key mib
-  kvctl rule set bucket/ --size 1.12M
+  kvctl rule set bucket/ --quota 1.12M
   eventually 60 uses "$MIB"
   [[ $(kvctl status) != *bucket/* ]]
   run -0 kvctl rule set bucket/ --quota 1.11M
@@ -135,7 +131,7 @@ uses_its_versions() { uses "$(versions | jq 'map([.size // 0, 4096] | max) | add
   done
   assert_equal 200 "$(http --user "application:$SECRET-application" -X PUT "$(url 1 '?rules&prefix=bucket/&public')")"
   export KVNODE_TOKEN_FILE=root.token
-  kvctl rule remove bucket/ --size
+  kvctl rule remove bucket/ --quota
   kvctl put bucket/other mib
 }
 

@@ -16,7 +16,7 @@ setup_file() {
   configure all access '[Access]' "Tokens=$PWD/tokens" Anonymous=none '[Cluster]' "Secret=$PWD/secret"
   # All these nodes are on one host, which counts as each node's own: node 1 alone serves it without a token.
   configure 1 own '[Access]' Anonymous=all
-  (umask 077; "$KVCTL" token new admin --allow all --file tokens >token)
+  (umask 077; "$KVCTL" access-key new admin --allow all --file tokens >token)
   start_cluster
 }
 

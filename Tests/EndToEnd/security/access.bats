@@ -172,32 +172,32 @@ sys.stdin.read()
   assert_matches 'expected Secret= in \[Cluster\], Peers=required in \[TLS\] or AllowedPeers= beside it' "$output"
 }
 
-@test "kvctl token new writes only what a node will read" {
+@test "kvctl access-key new writes only what a node will read" {
   new_token one --allow read,status --prefix a/ --prefix b%20/ --until 2099-06-30 >token
   assert_matches '^one=sha256:[0-9a-f]{64} read:a/ read:b%20/ status until=2099-06-30$' "$(cat "$tokens")"
   cp "$tokens" before
   for arguments in 'one --allow read' 'two --allow none' 'two --allow read --until 2020-01-01' 'two --allow read:a --prefix b' 'two --allow reads' 'two --allow read --until tomorrow' 't/o --allow read' \
     'two --allow read --prefix %G0' 'two --allow status:a'; do
     # shellcheck disable=SC2086 # Words are meant.
-    run --separate-stderr kvctl token new $arguments
+    run --separate-stderr kvctl access-key new $arguments
     ((status != 0))
     assert_equal '' "$output"
     assert_equal 1 "$(wc -l <<<"$stderr")"
     cmp before "$tokens"
   done
   for prefix in '' 'docs all' $'a\tall'; do
-    run ! kvctl token new two --allow read --prefix "$prefix"
+    run ! kvctl access-key new two --allow read --prefix "$prefix"
     cmp before "$tokens"
   done
   chmod g+w "$tokens"
-  run --separate-stderr kvctl token new two --allow read
+  run --separate-stderr kvctl access-key new two --allow read
   assert_equal "78 kvctl: others can write $tokens, so nodes refuse it; run chmod go-w $tokens" "$status $stderr"
   chmod g-w "$tokens"
   cmp before "$tokens"
   # Many at once each get their line.
   makers=()
   for number in {1..20}; do
-    kvctl token new "many$number" --allow read >"made$number" 2>/dev/null 3>&- &
+    kvctl access-key new "many$number" --allow read >"made$number" 2>/dev/null 3>&- &
     makers+=($!)
   done
   wait "${makers[@]}"

@@ -33,7 +33,7 @@ is_logged() { [[ $(grep -cE -- "$2" "$CLUSTER/node$1.log") == 1 ]]; }
 
 @test "every host logs each change of keys and rules once, with its author, and any host shows the history" {
   local node secret by='client=127.0.0.[0-9] host=node[12] token=alice .*'
-  secret=$(as_alice token new carol --allow all --s3)
+  secret=$(as_alice access-key new carol --allow all --s3)
   as_alice rule set contracts/ --keep 7d
   as_alice rule remove contracts/ --keep --yes
   assert_equal 200 "$(signed alice 2 invoices -X PUT -H 'x-amz-acl: public-read')"
@@ -45,7 +45,7 @@ is_logged() { [[ $(grep -cE -- "$2" "$CLUSTER/node$1.log") == 1 ]]; }
   is_logged 2 "${by}changed bucket invoices from \"none\" to \"exists\""
   ends_with 0 kvctl_via 127.0.0.4 history
   assert_matches $'CHANGE\n[0-9TZ:-]+ +alice +127.0.0.[0-9] +public rule of invoices/ +none -> public' "$output"
-  on_terminal "$KVCTL" token list --config "$CLUSTER/node1.conf"
+  on_terminal "$KVCTL" access-key list --config "$CLUSTER/node1.conf"
   assert_matches $'\ncarol .* all +alice(\n|$)' "$output"
   run ! grep -F "$secret" "$CLUSTER"/node?.log <(kvctl history --json)
   give_key narrow all:invoices/
@@ -62,7 +62,7 @@ is_logged() { [[ $(grep -cE -- "$2" "$CLUSTER/node$1.log") == 1 ]]; }
     rules+='<Expiration><Days>9</Days></Expiration></Rule>'
   done
   echo "<LifecycleConfiguration>$rules</LifecycleConfiguration>" >lifecycle
-  as_alice token new dave --allow read >/dev/null
+  as_alice access-key new dave --allow read >/dev/null
   assert_equal 200 "$(signed alice 1 tagged -X PUT)"
   assert_equal 200 "$(signed alice 1 'tagged?lifecycle=' -X PUT --data-binary @lifecycle)"
   ends_with 0 kvctl_via 127.0.0.4 history
@@ -99,7 +99,7 @@ is_logged() { [[ $(grep -cE -- "$2" "$CLUSTER/node$1.log") == 1 ]]; }
   kvctl disk add "$CLUSTER/mnt/node1/disk1"
   eventually 20 is_logged 1 'token=root .*changed the cluster by the order disk add .*/disk1 from "layout [0-9]+" to '
   cp -p "$CLUSTER/node4/tokens" .
-  "$KVCTL" token new local --allow status --file "$CLUSTER/node4/tokens"
+  "$KVCTL" access-key new local --allow status --file "$CLUSTER/node4/tokens"
   reload_and_wait 4
   is_logged 4 'client=file .*changed key local from "none" to "allows status"'
   cp -p tokens "$CLUSTER/node4"
@@ -117,15 +117,15 @@ is_logged() { [[ $(grep -cE -- "$2" "$CLUSTER/node$1.log") == 1 ]]; }
     echo "$(signed app 1 'app?lifecycle=' -X PUT --data-binary @lifecycle)" >>codes
   done
   assert_equal '400 200' "$(xargs <codes)"
-  kvctl token new other --bucket other
+  kvctl access-key new other --bucket other
   kvctl rule set other/ --keep 1d
   eventually 20 log_has 3 'changed key other'
   assert_equal 470 "$(grep -c 'token=app .*changed expiry rule of app/x' "$CLUSTER/node3.log")"
   assert_equal 204 "$(signed app 1 'app?lifecycle=' -X DELETE)"
 }
 
-@test "kvctl bucket creates, lists and removes, and token new says that a bucket is missing" {
-  ends_with 0 kvctl token new shop --bucket shop --secret-file - <<<"$MAIN_SECRET-shop"
+@test "kvctl bucket creates, lists and removes, and access-key new says that a bucket is missing" {
+  ends_with 0 kvctl access-key new shop --bucket shop --secret-file - <<<"$MAIN_SECRET-shop"
   assert_matches 'does not exist yet: kvctl bucket new shop' "$stderr"
   kvctl bucket new shop
   kvctl bucket new s3://shop/
@@ -165,7 +165,7 @@ is_logged() { [[ $(grep -cE -- "$2" "$CLUSTER/node$1.log") == 1 ]]; }
   start_node 1
   await_cluster
   for node in "${NODES[@]}"; do assert_equal 200 "$(code "$node" "$link")"; done
-  kvctl token revoke bob
-  kvctl token new bob --allow read
+  kvctl access-key revoke bob
+  kvctl access-key new bob --allow read
   for node in "${NODES[@]}"; do assert_equal 401 "$(code "$node" "$link")"; done
 }

@@ -19,11 +19,11 @@ teardown() { kill_cluster; }
   kill -TERM "$(node_pid 4)"
   eventually 10 node_is_gone 4
   start_node 4
-  ends_with 0 kvctl token list
+  ends_with 0 kvctl access-key list
   assert_matches $'\nroot +file +no +- +20[0-9T:-]+Z +all\n' "$output"
   assert_matches $'\nused +cluster +no +2099-01-01 +20[0-9T:-]+Z +read,write,delete,list:a/\n' "$output"
   assert_matches $'\nunused +cluster +no +- +never +read$' "$output"
-  ends_with 0 kvctl token list --json
+  ends_with 0 kvctl access-key list --json
   assert_equal "['root', 'used', 'unused']" "$(json '[t["name"] for t in d["tokens"]]' <<<"$output")"
   run ! grep -E '[0-9a-f]{32}' <<<"$output"
 }
@@ -34,12 +34,12 @@ teardown() { kill_cluster; }
   new_key one --bucket photos
   new_key two --bucket photos
   kill_node 3
-  ends_with 0 kvctl token revoke one
+  ends_with 0 kvctl access-key revoke one
   assert_matches 'not confirmed by node3' "$stderr"
   start_node 3
   assert_equal 401 "$(answer 3 one photos/cat)"
   kill -STOP "$(node_pid 4)"
-  ends_with 0 kvctl token revoke two
+  ends_with 0 kvctl access-key revoke two
   assert_matches 'not confirmed by node4' "$stderr"
   # The request is there before the host can hear of anything.
   exec {connection}<>/dev/tcp/127.0.0.4/7776
@@ -56,7 +56,7 @@ teardown() { kill_cluster; }
   store "$own"
   new_key reader --allow read
   new_key revoked --allow read
-  kvctl token revoke revoked
+  kvctl access-key revoke revoked
   kill_cluster
   start_node 2
   eventually 20 answers 200 2 reader "$own"

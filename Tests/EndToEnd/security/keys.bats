@@ -32,11 +32,11 @@ signed() {
   assert_all_answer 401 - pictures/cat
   assert_equal 200 "$(signed 3 viewer pictures/cat)"
   assert_equal 'value of pictures/cat' "$( (echo "AUTH $(cat viewer.token)" && echo 'GET pictures/cat') | talk 4)"
-  ends_with 0 kvctl_via 127.0.0.2 token revoke viewer
+  ends_with 0 kvctl_via 127.0.0.2 access-key revoke viewer
   assert_equal 'revoked viewer' "$output$stderr"
   assert_all_answer 401 viewer pictures/cat
   assert_equal 403 "$(signed 3 viewer pictures/cat)"
-  ends_with 2 kvctl token revoke viewer
+  ends_with 2 kvctl access-key revoke viewer
   assert_matches 'there is no access key named viewer' "$stderr"
 }
 
@@ -55,7 +55,7 @@ signed() {
   local node number pids=()
   for node in "${NODES[@]}"; do
     for number in 1 2 3; do
-      kvctl_via "127.0.0.$node" token new "key$node$number" --allow status >"key$node$number.token" 3>&- &
+      kvctl_via "127.0.0.$node" access-key new "key$node$number" --allow status >"key$node$number.token" 3>&- &
       pids+=($!)
     done
   done
@@ -66,16 +66,16 @@ signed() {
 @test "only manage without a prefix makes keys, and names are not taken twice" {
   new_key owner --bucket photos --allow all
   new_key keeper --allow manage
-  ends_with 1 kvctl token new more --allow all --token-file owner.token
+  ends_with 1 kvctl access-key new more --allow all --token-file owner.token
   assert_matches 'lacks manage permission' "$stderr"
-  ends_with 0 kvctl token new more --prefix photo --token-file keeper.token
+  ends_with 0 kvctl access-key new more --prefix photo --token-file keeper.token
   assert_matches 'the prefix photo also covers photos/' "$stderr"
-  ends_with 1 kvctl token new more --allow read
+  ends_with 1 kvctl access-key new more --allow read
   assert_matches 'there is an access key named more already' "$stderr"
   assert_equal '' "$output"
-  ends_with 1 kvctl token new root --allow read
-  ends_with 1 kvctl token revoke root
+  ends_with 1 kvctl access-key new root --allow read
+  ends_with 1 kvctl access-key revoke root
   assert_matches 'is in the file .*tokens, and still works' "$stderr"
-  ends_with 64 kvctl token new short --allow read --secret-file - <<<tiny
-  ends_with 64 kvctl token new wide --bucket ''
+  ends_with 64 kvctl access-key new short --allow read --secret-file - <<<tiny
+  ends_with 64 kvctl access-key new wide --bucket ''
 }

@@ -87,7 +87,7 @@ block() { echo "<PublicAccessBlockConfiguration><BlockPublicAcls>$1</BlockPublic
   ends_with 0 kvctl rule set photos --public
   assert_equal 'photos: public: read' "$output"
   assert_matches 'did you mean photos/\?.*covers 2 values \(8 B\), and also reaches photos-empty/ and photos-private/' "$stderr"
-  ends_with 0 kvctl token new other --prefix photos --prefix '/logs/*' --node 127.0.0.1
+  ends_with 0 kvctl access-key new other --prefix photos --prefix '/logs/*' --node 127.0.0.1
   assert_matches 'did you mean logs/\?.*also reaches photos-empty/ and photos-private/' "$stderr"
   ends_with 0 kvctl rule set logs/ --expire 7d --expire 7 --yes
   assert_matches 'only the last counts: --expire 7.*for days write 7d.*deleted 7 seconds after' "$stderr"

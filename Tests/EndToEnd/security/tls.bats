@@ -147,7 +147,7 @@ except (ssl.SSLEOFError, ConnectionResetError):
   : >"$CLUSTER/tokens"
   head -c 32 /dev/urandom | base64 >"$CLUSTER/secret"
   chmod 600 "$CLUSTER/secret"
-  token=$("${KVNODE%/*}/kvctl" token new all --allow all --file "$CLUSTER/tokens" 2>/dev/null)
+  token=$("${KVNODE%/*}/kvctl" access-key new all --allow all --file "$CLUSTER/tokens" 2>/dev/null)
   configure all access '[Access]' "Tokens=$CLUSTER/tokens" Anonymous=none
   configure all cluster '[Cluster]' Replicas=3 "Secret=$CLUSTER/secret"
   rm -rf "$CLUSTER"/node?

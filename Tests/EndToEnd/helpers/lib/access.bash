@@ -13,7 +13,7 @@ require_tokens() {
 }
 
 # new_token NAME ARGUMENT...: prints the token.
-new_token() { "$KVCTL" token new "$@" --config "$CLUSTER/node1.conf" 2>told; }
+new_token() { "$KVCTL" access-key new "$@" --config "$CLUSTER/node1.conf" 2>told; }
 
 # http TOKEN CURL-ARGUMENT...: prints the status; the answer is in `body`, its head in `fields`.
 http() {

@@ -23,7 +23,7 @@ found_by_init() (
   export OWN_DISKS=$CLUSTER/mnt/own
   mkdir "$OWN_DISKS"
   "$HELPERS/fakes/hosts/with-disks" kvctl init "${hosts[@]}" --disks "$OWN_DISKS/disk*" --ssh
-  kvctl_of_root token new main --allow all --secret-file - <<<"$MAIN_SECRET"
+  kvctl_of_root access-key new main --allow all --secret-file - <<<"$MAIN_SECRET"
   kvctl_of_root status --wait
   for node; do kill "$(node_pid "$node")"; done
   for node; do

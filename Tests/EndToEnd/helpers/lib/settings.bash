@@ -10,7 +10,7 @@ prepare_closed_cluster() {
   (
     umask 077
     head -c 32 /dev/urandom | base64 >"$CLUSTER/secret"
-    "$KVCTL" token new root --allow all --file "$CLUSTER/tokens" >root.token 2>/dev/null
+    "$KVCTL" access-key new root --allow all --file "$CLUSTER/tokens" >root.token 2>/dev/null
   )
   export KVNODE_TOKEN_FILE=$PWD/root.token
   configure all closed '[Access]' "Tokens=$CLUSTER/tokens" ClusterTokens=yes Anonymous=none '[Cluster]' "Secret=$CLUSTER/secret" \
@@ -55,4 +55,4 @@ is_gone() { answers 404 1 root "$1"; }
 is_empty() { [[ -z $(kvctl ls "$1") ]]; }
 
 # new_key NAME OPTION...: its secret is in NAME.token.
-new_key() { (umask 077 && kvctl token new "$@" >"$1.token"); }
+new_key() { (umask 077 && kvctl access-key new "$@" >"$1.token"); }

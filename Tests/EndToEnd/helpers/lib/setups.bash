@@ -76,8 +76,8 @@ write_lone_host() {
 close_by_hand() (
   umask 077
   head -c 32 /dev/urandom | base64 >"$CLUSTER/secret"
-  "$KVCTL" token new root --allow all --file "$CLUSTER/tokens" >root.token
-  "$KVCTL" token new main --allow all --file "$CLUSTER/tokens" --secret-file - <<<"$MAIN_SECRET"
+  "$KVCTL" access-key new root --allow all --file "$CLUSTER/tokens" >root.token
+  "$KVCTL" access-key new main --allow all --file "$CLUSTER/tokens" --secret-file - <<<"$MAIN_SECRET"
   configure all access '[Access]' "Tokens=$CLUSTER/tokens" ClusterTokens=yes Anonymous=none '[Cluster]' "Secret=$CLUSTER/secret"
 )
 
@@ -85,7 +85,7 @@ close_by_hand() (
 kvctl() { env -u KVNODE_TOKEN "$KVCTL" "$@" --config "$CLUSTER/node1.conf"; }
 
 # give_key NAME PERMISSIONS: adds a key to the running cluster. Its secret is that of main, a hyphen and its name.
-give_key() { KVNODE_TOKEN=$MAIN_SECRET "$KVCTL" token new "$1" --allow "$2" --secret-file - --node 127.0.0.1 <<<"$MAIN_SECRET-$1"; }
+give_key() { KVNODE_TOKEN=$MAIN_SECRET "$KVCTL" access-key new "$1" --allow "$2" --secret-file - --node 127.0.0.1 <<<"$MAIN_SECRET-$1"; }
 
 # start_cluster [COMMAND...]: starts each host, as an argument of the command if there is one.
 start_cluster() {
