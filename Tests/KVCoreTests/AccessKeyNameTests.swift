@@ -10,20 +10,13 @@ import Testing
   }
 
   @Test(arguments: ["user@example.org", "a+b", "tenant$user", "~", "@" + String(repeating: "a", count: 63)])
-  func aKeyIDFromAnotherStoreIsStoredAndNeedsUpgradedHosts(name: String) throws {
+  func aKeyIDFromAnotherStoreIsStored(name: String) throws {
     #expect(try AccessKeyName.parse(name) == name)
     let settings = try Self.settings(withKeyNamed: name)
     var writer = ByteWriter()
     settings.write(to: &writer)
     var reader = ByteReader(writer.bytes)
     #expect(try SharedSettings(reading: &reader) == settings)
-    #expect(settings.neededFeatures == [.foreignKeyIDs])
-  }
-
-  @Test func onlyNamesThatEarlierReleasesRefuseNeedUpgradedHosts() {
-    for name in (UInt8(0)..<128).map({ String(UnicodeScalar($0)) }) where (try? AccessKeyName.parse(name)) != nil {
-      #expect((AccessKeyName.neededFeature(for: name) == nil) == ((try? NodeName.parse(name)) != nil))
-    }
   }
 
   @Test(arguments: [

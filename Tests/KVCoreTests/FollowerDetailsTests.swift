@@ -41,7 +41,7 @@ import Testing
     return report
   }
 
-  @Test func aReportWithoutDetailsKeepsTheFormatOfEarlierReleases() throws {
+  @Test func aReportWithoutDetailsHasFormat1() throws {
     let bytes: [UInt8] = [1] + [0, 0, 0, 0, 0, 0, 0, 7] + [UInt8](repeating: 0, count: 11)
     #expect(FollowerReport(sinceMilliseconds: 7).bytes == bytes)
     #expect(try FollowerReport(bytes).details == nil)
@@ -108,6 +108,5 @@ import Testing
     settings.write(to: &writer)
     var reader = ByteReader(writer.bytes)
     #expect(try SharedSettings(reading: &reader) == settings)
-    #expect(settings.neededFeatures.isEmpty)
   }
 }

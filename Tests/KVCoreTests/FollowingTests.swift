@@ -28,7 +28,6 @@ import Testing
     settings.write(to: &writer)
     var reader = ByteReader(writer.bytes)
     #expect(try SharedSettings(reading: &reader) == settings)
-    #expect(settings.neededFeatures == [.following])
     let isPending = settings.markPendingIfNeeded(Array("photos/".utf8), since: SharedSettings())
     #expect(isPending)
   }
@@ -63,7 +62,6 @@ import Testing
     settings.write(to: &writer)
     var reader = ByteReader(writer.bytes)
     #expect(try SharedSettings(reading: &reader) == settings)
-    #expect(settings.neededFeatures == [.secondSites])
   }
 
   @Test(

@@ -35,14 +35,6 @@ import Testing
     }
   }
 
-  @Test func eachStoredFormNamesTheFeatureThatReadsIt() {
-    let features: [ProtocolLevel.Feature?] = [
-      nil, nil, nil, .versions, .versions, .versions, .publicPatterns, .publicPatterns, .following, .secondSites,
-      .sizes, .temporaryKeep,
-    ]
-    #expect(Self.effects.map { PrefixRule(prefix: Self.prefix, $0).neededFeature } == features)
-  }
-
   @Test func onlyS3SetsDenialsAndVersioning() {
     #expect(PrefixRule.Kind.removable == [.expiry, .publicAccess, .origins, .keep, .following, .quota, .temporaryKeep])
   }

@@ -133,7 +133,6 @@ struct S3BucketPolicyTests {
     )
     #expect(try !grants(policy(Self.reading), ofVersions: true).permit(need))
     #expect(try grants(policy(Self.reading, versions), ofVersions: true).permit(need))
-    #expect(try policy(Self.reading, versions).withoutVersions.rules == policy(Self.reading).rules)
     let denied = try policy(Self.reading, versions, Self.deny("s3:GetObjectVersion", "bbb/a"))
     #expect(try grants(denied).permit(need) && !grants(denied, ofVersions: true).permit(need))
   }

@@ -18,9 +18,4 @@ package enum AccessKeyName {
     else { throw SettingError(expected: "a name of \(syntax)") }
     return text
   }
-
-  /// Returns the feature that a host needs in order to read the name, or nil if every release can read it.
-  package static func neededFeature(for name: String) -> ProtocolLevel.Feature? {
-    name.utf8.contains(where: foreignSigns.contains) ? .foreignKeyIDs : nil
-  }
 }

@@ -30,9 +30,7 @@ extension Problem {
       let trouble = reason.isEmpty ? "" : ", but not all can be stored now: \(reason)"
       return "\(values) from before this host joined \(are) still being taken into the cluster\(trouble)"
     case .notAdopted: return "\(values) on this host \(are) not in the cluster (\(reason)): kvctl adopt lists them"
-    case .expiryPaused:
-      return "after a restore, nothing expires until kvctl rule resume"
-        + (reason.isEmpty ? "" : ", except on \(reason): upgrade there")
+    case .expiryPaused: return "after a restore, nothing expires until kvctl rule resume"
     case .historyUnreadable:
       return "\(Quantity.bytes(figures["bytes"] ?? 0)) of the history cannot be read; later changes are recorded"
     case .versionsWithoutRule:

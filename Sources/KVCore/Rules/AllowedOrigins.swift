@@ -32,7 +32,6 @@ extension PrefixRule {
 extension AllowedOrigins: SingleFormRule {
   static let code: UInt8 = 3
 
-  var neededFeature: ProtocolLevel.Feature? { nil }
   var effect: PrefixRule.Effect { .origins(self) }
 
   func write(to writer: inout ByteWriter) {

@@ -37,7 +37,6 @@ extension PrefixRule {
 extension BucketVersioning: SingleFormRule {
   static let code: UInt8 = 5
 
-  var neededFeature: ProtocolLevel.Feature? { .versions }
   var effect: PrefixRule.Effect { .versioning(self) }
 
   func write(to writer: inout ByteWriter) {

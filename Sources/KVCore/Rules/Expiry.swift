@@ -82,7 +82,6 @@ extension Expiry: RuleDefinition {
   static let codes = [plainCode, versionsCode]
 
   var code: UInt8 { isAboutVersions ? Self.versionsCode : Self.plainCode }
-  var neededFeature: ProtocolLevel.Feature? { isAboutVersions ? .versions : nil }
   var effect: PrefixRule.Effect { .expiry(self) }
 
   func write(to writer: inout ByteWriter) {

@@ -45,7 +45,6 @@ extension Following: RuleDefinition {
   private var isImport: Bool { sinceMilliseconds == nil }
 
   var code: UInt8 { isImport ? Self.importCode : Self.secondSiteCode }
-  var neededFeature: ProtocolLevel.Feature? { isImport ? .following : .secondSites }
   var effect: PrefixRule.Effect { .following(self) }
 
   func write(to writer: inout ByteWriter) {

@@ -20,7 +20,6 @@ extension PrefixRule {
 extension KeepRule: SingleFormRule {
   static let code: UInt8 = 4
 
-  var neededFeature: ProtocolLevel.Feature? { .versions }
   var effect: PrefixRule.Effect { .keep(seconds: seconds) }
 
   func write(to writer: inout ByteWriter) { writer.write(number: seconds) }

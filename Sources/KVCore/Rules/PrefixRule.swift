@@ -19,9 +19,6 @@ package struct PrefixRule: Equatable, Sendable {
 
   /// Returns whether the rule applies to some keys that begin with `other`.
   package func overlaps(_ other: [UInt8]) -> Bool { prefix.overlaps(prefix: other) }
-
-  /// The feature that a host needs to read this rule; nil if every release with rules can read it.
-  package var neededFeature: ProtocolLevel.Feature? { effect.definition.neededFeature }
 }
 
 /// How rules are shown.

@@ -14,8 +14,8 @@ package struct PublicAccess: Hashable, Sendable {
   /// Whether the rule applies to reading or listing the old versions that S3 shows, instead of to current values.
   package var appliesToOldVersions = false
 
-  /// Whether releases before 0.7.0 can read the rule.
-  var fitsLegacyEncoding: Bool { pattern == nil && !appliesToOldVersions }
+  /// Whether the rule fits the shorter stored form.
+  var isPlain: Bool { pattern == nil && !appliesToOldVersions }
 
   package init(_ permissions: Set<Permission>, isFromCannedACL: Bool = false) {
     (self.permissions, self.isFromCannedACL) = (permissions, isFromCannedACL)
@@ -33,11 +33,10 @@ extension PublicAccess: RuleDefinition {
   private static let patternCode: UInt8 = 7
   static let codes = [plainCode, patternCode]
 
-  var code: UInt8 { fitsLegacyEncoding ? Self.plainCode : Self.patternCode }
-  var neededFeature: ProtocolLevel.Feature? { fitsLegacyEncoding ? nil : .publicPatterns }
+  var code: UInt8 { isPlain ? Self.plainCode : Self.patternCode }
   var effect: PrefixRule.Effect { .publicAccess(self) }
 
-  func write(to writer: inout ByteWriter) { write(to: &writer, isPlain: fitsLegacyEncoding) }
+  func write(to writer: inout ByteWriter) { write(to: &writer, isPlain: isPlain) }
 
   init(reading reader: inout ByteReader, code: UInt8) throws(ByteReader.Malformed) {
     try self.init(reading: &reader, isPlain: code == Self.plainCode)

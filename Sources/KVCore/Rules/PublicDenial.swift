@@ -13,7 +13,6 @@ extension PrefixRule {
 extension PublicDenial: SingleFormRule {
   static let code: UInt8 = 8
 
-  var neededFeature: ProtocolLevel.Feature? { .publicPatterns }
   var effect: PrefixRule.Effect { .denial(access) }
 
   func write(to writer: inout ByteWriter) { access.write(to: &writer, isPlain: false) }

@@ -18,7 +18,6 @@ extension PrefixRule {
 extension QuotaRule: SingleFormRule {
   static let code: UInt8 = 11
 
-  var neededFeature: ProtocolLevel.Feature? { .sizes }
   var effect: PrefixRule.Effect { .quota(bytes: bytes) }
 
   func write(to writer: inout ByteWriter) { writer.write(number: bytes) }

@@ -11,14 +11,11 @@ protocol RuleDefinition {
   /// Reads the stored form that follows `code`, which is one of `codes`.
   init(reading reader: inout ByteReader, code: UInt8) throws(ByteReader.Malformed)
 
-  /// The code of the oldest stored form that can represent this rule, so that as many releases as possible can read it.
+  /// The code of the shortest stored form that can represent this rule.
   var code: UInt8 { get }
 
   /// Writes the stored form that follows `code`.
   func write(to writer: inout ByteWriter)
-
-  /// The feature that a host needs to read this rule; nil if every release with rules can read it.
-  var neededFeature: ProtocolLevel.Feature? { get }
 
   var effect: PrefixRule.Effect { get }
 

@@ -47,7 +47,6 @@ extension SharedSettings {
 extension TemporaryKeep: SingleFormRule {
   static let code: UInt8 = 12
 
-  var neededFeature: ProtocolLevel.Feature? { .temporaryKeep }
   var effect: PrefixRule.Effect { .temporaryKeep(self) }
 
   func write(to writer: inout ByteWriter) {

@@ -94,11 +94,6 @@ package struct SharedSettings: Equatable, Sendable {
     (versionRules + FollowedPrefixes(rules).rules).filter { $0.prefix == prefix }
   }
 
-  /// The features that a host needs in order to read the rules and the access keys.
-  package var neededFeatures: Set<ProtocolLevel.Feature> {
-    Set(rules.compactMap(\.neededFeature) + tokens.tokens.compactMap { AccessKeyName.neededFeature(for: $0.name) })
-  }
-
   /// Replaces a bucket's policy, leaving its ACL unchanged. `rules` must be equivalent to `text`.
   package mutating func setPolicy(of bucket: String, text: [UInt8]?, rules: [PrefixRule]) {
     let prefix = Array("\(bucket)/".utf8)

@@ -265,12 +265,10 @@ package final class SettingsExchange: Sendable {
     return absent
   }
 
-  /// Asks all hosts for later settings. Returns those that do not answer, or lack the feature.
-  package func absentHosts(for feature: ProtocolLevel.Feature) async -> [String] {
+  /// Asks all hosts for later settings. Returns those that do not answer.
+  package func absentHosts() async -> [String] {
     let (cluster, note) = (copy.current.value, note)
-    return await askAll(cluster) { [self] in
-      await ask(note, of: $0, cluster) && !peers.watch.lacks(feature, $0) ? true : nil
-    }.absent
+    return await askAll(cluster) { [self] in await ask(note, of: $0, cluster) ? true : nil }.absent
   }
 
   /// Returns when each access key was last used on any host, and the hosts that did not respond.

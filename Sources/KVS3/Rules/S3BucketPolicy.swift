@@ -38,13 +38,6 @@ package struct S3BucketPolicy: Equatable, Sendable {
     (try? statements(text, bucket))?.allSatisfy { !$0.clauses.contains(where: \.makesRule) } ?? false
   }
 
-  /// The policy without its rules about old versions, for hosts that do not support them.
-  package var withoutVersions: S3BucketPolicy {
-    var policy = self
-    policy.rules.removeAll { ($0.publicAccess ?? $0.denial)?.appliesToOldVersions == true }
-    return policy
-  }
-
   /// Returns whether the policy denies something that `grants` may allow.
   package func deniesAny(of grants: Grants) -> Bool {
     rules.contains { rule in

@@ -21,15 +21,14 @@ final class RuleNotices: Sendable {
   private let current: CurrentCluster
   private let settings: SettingsCopy
   private let settingsGate: SettingsGate
-  private let watch: PeerWatch
   private let versionsWithoutRule = Mutex(VersionsWithoutRule())
   private let expiryFailure = Mutex<String?>(nil)
   /// The followers' reports by prefix, with nil for a prefix that has no report. A prefix is absent until this host has
   /// tried to read its report.
   private let reports = Mutex<[[UInt8]: FollowerReport?]>([:])
 
-  init(current: CurrentCluster, settings: SettingsCopy, settingsGate: SettingsGate, watch: PeerWatch) {
-    (self.current, self.settings, self.settingsGate, self.watch) = (current, settings, settingsGate, watch)
+  init(current: CurrentCluster, settings: SettingsCopy, settingsGate: SettingsGate) {
+    (self.current, self.settings, self.settingsGate) = (current, settings, settingsGate)
   }
 
   func report(_ found: VersionsWithoutRule) { versionsWithoutRule.withLock { $0 = found } }
@@ -65,10 +64,7 @@ final class RuleNotices: Sendable {
   var problems: [Problem] {
     var problems: [Problem] = []
     if settingsGate.lacksSettings { problems.append(Problem(.rulesUnknown)) }
-    if settings.isExpiryPaused {
-      let heedless = current.value.topology.otherStoringPeers.filter { watch.lacks(.expiryPause, $0) }
-      problems.append(Problem(.expiryPaused, heedless.map(\.name).listed))
-    }
+    if settings.isExpiryPaused { problems.append(Problem(.expiryPaused)) }
     let unreadable = current.value.settings.unreadableHistories
     if !unreadable.isEmpty {
       problems.append(Problem(.historyUnreadable, figures: ["bytes": unreadable.reduce(0) { $0 + $1.count }]))

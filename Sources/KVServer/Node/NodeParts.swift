@@ -66,7 +66,7 @@ struct NodeParts: Sendable {
     lastCheck = LastCheck(stateDirectory: stateDirectory, storeCreatedAtSeconds: store.dataDirectory.createdAtSeconds)
     history = RecentMetrics(metrics)
     ruleNotices = RuleNotices(
-      current: current, settings: replica.settings.copy, settingsGate: replica.settingsGate, watch: peers.watch)
+      current: current, settings: replica.settings.copy, settingsGate: replica.settingsGate)
     incomplete = IncompleteValues(logger: logger)
   }
 

@@ -49,11 +49,6 @@ struct FollowerReports: Worker {
     {
       report.completeUpToMilliseconds = last.completeUpToMilliseconds
     }
-    // A host of an earlier release could not read the details, and would report that the follower does not run.
-    let watch = values.relay.peers.watch
-    if values.current.value.topology.otherPeers.contains(where: { watch.lacks(.followerDetails, $0) }) {
-      report.details = nil
-    }
     let request = ValueRequest(.put, Self.key(of: prefix))
     do throws(ExchangeError) { _ = try await values.answer(request, bytes: report.bytes) } catch {
       throw error.reworded(of: request, Self.subject)

@@ -19,10 +19,6 @@ struct SettingsRecord: Sendable {
   private static let ownSubject = "SETTINGS"
   private static let attemptsMax = 30
   private static let resendsMax = 3
-  /// The features of the rules that affect writes, latest first, with their names in messages.
-  private static let writeRuleFeatures: [(feature: ProtocolLevel.Feature, name: String)] = [
-    (.temporaryKeep, "temporary keep rules"), (.secondSites, "second sites"), (.following, "imports"),
-  ]
 
   let values: ValueService
   let exchange: SettingsExchange
@@ -58,7 +54,7 @@ struct SettingsRecord: Sendable {
     _ = try await read(Self.ownSubject)
     guard copy.isRestored || copy.version.stamp < unproven else { return }
     // A host that is down may have survived with newer settings than any backup.
-    let isHeardByAll = Set(await exchange.absentHosts(for: .settings)).isDisjoint(with: exchange.storingHosts.others)
+    let isHeardByAll = Set(await exchange.absentHosts()).isDisjoint(with: exchange.storingHosts.others)
     let version = copy.version
     if version.stamp < unproven, isHeardByAll || version != .none && exchange.isConfirmed {
       _ = try await change(Self.ownSubject, era: .new(above: unproven)) { _ in }
@@ -122,12 +118,11 @@ struct SettingsRecord: Sendable {
   /// replaces. Until then the record marks the prefix as pending, so that a retried request waits too.
   @discardableResult
   func changeWriteRules(
-    of prefix: [UInt8], for features: Set<ProtocolLevel.Feature> = [.versions], _ subject: String,
+    of prefix: [UInt8], _ kind: WriteRuleKind, _ subject: String,
     _ edit: (inout SharedSettings) throws(Failure) -> Void
   ) async throws(ExchangeError) -> [String] {
-    let (latest, what) = Self.writeRuleFeatures.first { features.contains($0.feature) } ?? (.versions, "versions")
-    let absent = await exchange.absentHosts(for: latest)
-    if absent.isEmpty, !features.isDisjoint(with: [.versions, .temporaryKeep]), await !founding.prepareForVersions() {
+    let absent = await exchange.absentHosts()
+    if absent.isEmpty, kind.keepsVersions, await !founding.prepareForVersions() {
       let reason = "versions need the hosts to have agreed on a list (kvctl status); then repeat the request"
       throw .refused(Failure(.unavailable, "\(subject): \(reason)", outcome: WriteOutcome.none))
     }
@@ -136,7 +131,7 @@ struct SettingsRecord: Sendable {
       let earlier = settings
       try edit(&settings)
       if settings.markPendingIfNeeded(prefix, since: earlier), !absent.isEmpty {
-        throw .needsHosts(absent, for: what, subject)
+        throw .needsHosts(absent, for: kind.name, subject)
       }
       changed = settings
     }
@@ -144,27 +139,11 @@ struct SettingsRecord: Sendable {
     var trial = exchange.copy.version.settings
     try mappingFailures { () throws(Failure) in try marking(&trial) }
     let missed = try await change(subject, marking)
-    // A host of an earlier release does not record the rules that it has failed to propagate.
-    let mayBeUnnoted = values.current.value.topology.otherPeers.contains {
-      values.relay.peers.watch.lacks(.pendingRules, $0)
-    }
-    guard changed.pendingPrefixes.contains(prefix) || mayBeUnnoted else { return missed }
-    guard missed.isEmpty else { throw .refused(.needsHosts(missed, for: what, subject, outcome: .unknown)) }
+    guard changed.pendingPrefixes.contains(prefix) else { return missed }
+    guard missed.isEmpty else { throw .refused(.needsHosts(missed, for: kind.name, subject, outcome: .unknown)) }
     // If this fails, the only consequence is that a retried request needs all hosts again.
     _ = try? await change(subject) { $0.endPending(prefix, of: changed) }
     return []
-  }
-
-  /// Returns the hosts that may be unable to read these settings. A host that is down counts only if its release is
-  /// unknown.
-  func incompatibleHosts(for settings: SharedSettings) async -> [String] {
-    var unfit: Set<String> = []
-    for feature in settings.neededFeatures.subtracting(values.current.value.settings.neededFeatures) {
-      let fit = values.current.value.topology.otherPeers.filter { values.relay.peers.watch.has(feature, $0) }.map(
-        \.name)
-      unfit.formUnion(await exchange.absentHosts(for: feature).filter { !fit.contains($0) })
-    }
-    return unfit.sorted()
   }
 
   /// Adopts a change whose host died before it had informed the others, and stores the record again if it was lost.
@@ -256,11 +235,11 @@ extension ExchangeError {
 }
 
 extension Failure {
-  /// The failure for a change that requires all hosts, some of which are down or need an upgrade.
+  /// The failure for a change that requires all hosts, some of which are down.
   static func needsHosts(_ hosts: [String], for what: String, _ subject: String, outcome: WriteOutcome = .none)
     -> Failure
   {
-    let reason = "\(what) need all hosts, and \(hosts.listed) must be started or upgraded; then repeat the request"
+    let reason = "\(what) need all hosts, and \(hosts.listed) must be started; then repeat the request"
     return Failure(.unavailable, "\(subject): \(reason)", outcome: outcome)
   }
 }

@@ -27,7 +27,6 @@ struct SettingsService: Sendable {
     case .listTokens: return await tokens()
     case .addToken:
       let token = try await receiveToken(cluster, &body)
-      try await checkHostsCanRead(token, subject)
       return Self.successResponse(
         try await record.change(subject) { settings throws(Failure) in try settings.add(token) })
     case .revokeToken(let name): return try await revoke(name, cluster)
@@ -84,16 +83,8 @@ struct SettingsService: Sendable {
       settings.closeTemporaryKeeps(atMilliseconds: now)
       try settings.checkQuotas(after: before, isConfined: isConfined, subject)
     }
-    var features = Set(rules.compactMap(\.neededFeature))
-    // For a quota, a host that is down only has to be able to read the rule.
-    if features.remove(.sizes) != nil {
-      var trial = record.values.current.value.settings
-      try mappingFailures { () throws(Failure) in try edit(&trial) }
-      let unfit = await record.incompatibleHosts(for: trial)
-      guard unfit.isEmpty else { throw .refused(.needsHosts(unfit, for: "quotas", subject)) }
-    }
-    if features.isEmpty { return try await record.change(subject, edit) }
-    return try await record.changeWriteRules(of: prefix, for: features, subject, edit)
+    guard let kind = WriteRuleKind(effects) else { return try await record.change(subject, edit) }
+    return try await record.changeWriteRules(of: prefix, kind, subject, edit)
   }
 
   private static func successResponse(_ absent: [String]) -> Response {
@@ -121,15 +112,6 @@ struct SettingsService: Sendable {
       throw .refused(Failure(.conflict, "TOKENS: the tokens file of \(host) has that name or secret; choose another"))
     }
     return token
-  }
-
-  /// Throws if a host could not parse the access key's name, because that host would drop all access keys and rules.
-  private func checkHostsCanRead(_ token: Token, _ subject: String) async throws(ExchangeError) {
-    guard AccessKeyName.neededFeature(for: token.name) != nil else { return }
-    var trial = SharedSettings()
-    trial.tokens = TokenList([token])
-    let unfit = await record.incompatibleHosts(for: trial)
-    guard unfit.isEmpty else { throw .refused(.needsHosts(unfit, for: "names such as \(token.name)", subject)) }
   }
 
   private func revoke(_ name: String, _ cluster: Cluster) async throws(ExchangeError) -> Response {

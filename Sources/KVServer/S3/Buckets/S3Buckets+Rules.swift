@@ -51,29 +51,13 @@ extension S3Buckets {
     {
       try await checkMayManage(exchange, at: client)
     }
-    var policy = try mappingFailures { () throws(S3Error) in
+    let policy = try mappingFailures { () throws(S3Error) in
       try S3BucketPolicy(document, for: rules, present: exchange.cluster.settings.rules)
     }
     try exchange.checkDenialsAreEnforceable(policy)
-    if await !mayExposeOldVersions(by: policy, exchange, at: client) { policy = policy.withoutVersions }
     if policy.rules.contains(where: { $0.publicAccess != nil }) { try Self.check(.byPolicy, isNotBlockedIn: bucket) }
     try await setRules(exchange, at: client) { rules.setPolicy(policy, in: &$0) }
     return .written(HTTPResponseHead(status: 204), [])
-  }
-
-  /// Returns whether the policy's rules about old versions may take effect. Earlier releases accepted such a policy but
-  /// kept the versions private. Putting it must still succeed during an upgrade, and for a client that may only repeat
-  /// the current state.
-  private func mayExposeOldVersions(by policy: S3BucketPolicy, _ exchange: S3Exchange, at client: borrowing Client)
-    async
-    -> Bool
-  {
-    guard policy != policy.withoutVersions else { return true }
-    var edited = exchange.cluster.settings
-    exchange.rules.setPolicy(policy, in: &edited)
-    guard edited != exchange.cluster.settings else { return true }
-    guard mayManage(exchange, at: client) else { return false }
-    return await settings(exchange).incompatibleHosts(for: edited).isEmpty
   }
 
   func setACL(_ acl: S3BucketACL, _ exchange: S3Exchange, _ bucket: S3Properties, at client: borrowing Client)
@@ -125,11 +109,9 @@ extension S3Buckets {
       do throws(S3Error) { try edit(&settings) } catch { throw Failure(error) }
     }
     if isAboutVersions {
-      try await record.changeWriteRules(of: exchange.rules.prefix, subject, change)
+      try await record.changeWriteRules(of: exchange.rules.prefix, .versions, subject, change)
       return true
     }
-    let unfit = await record.incompatibleHosts(for: edited)
-    guard unfit.isEmpty else { throw .refused(.needsHosts(unfit, for: "rules of this kind", subject)) }
     do throws(ExchangeError) {
       // Do this even if nothing seems to change: a failed request may have changed the record without updating this
       // host.

@@ -34,10 +34,10 @@ extension S3Buckets {
   /// Throws if a new bucket could not get Object Lock. Other dialects need no bucket, so the prefix may already be in
   /// use. Locks would permanently affect those values, so that case requires `manage`.
   func checkMayEnableObjectLock(_ exchange: S3Exchange, at client: borrowing Client) async throws(ExchangeError) {
-    let absent = await settings(exchange).exchange.absentHosts(for: .versions)
+    let absent = await settings(exchange).exchange.absentHosts()
     guard absent.isEmpty else {
       let reason =
-        "Object Lock needs all hosts, and \(absent.listed) must be started or upgraded; then repeat the request"
+        "Object Lock needs all hosts, and \(absent.listed) must be started; then repeat the request"
       throw .refused(Failure(.unavailable, "\(exchange.subject): \(reason)", outcome: WriteOutcome.none))
     }
     let prefix = exchange.rules.prefix
@@ -59,7 +59,7 @@ extension S3Buckets {
         S3Error(.invalidBucketState, "the bucket exists without Object Lock; enable it with PutObjectLockConfiguration")
       )
     }
-    try await settings(exchange).changeWriteRules(of: exchange.rules.prefix, exchange.subject) {
+    try await settings(exchange).changeWriteRules(of: exchange.rules.prefix, .versions, exchange.subject) {
       exchange.rules.enableObjectLock(name: name, in: &$0)
     }
     try await changeBucket(exchange) { if $0.pendingLockRuleName == name { $0.pendingLockRuleName = nil } }
