@@ -967,7 +967,7 @@ private let ballot = Ballot(counter: 9, member: Member(1))
       .registers(
         requests.map { KeyRequest(version: 1, epoch: 2, key: key, request: $0, source: nil, content: content) }),
       .fields([key, key]), .delete([key, key]), .slow(SlownessNote(isPersistent: true, syncMicroseconds: 300)),
-      .register(acceptWithoutBytes), .registers([announcement, announcement]), .write(orderOfCurrentRelease),
+      .register(acceptWithoutBytes), .registers([announcement, announcement]),
       .transfer(TransferNote(.kept, key, BlobID(member: Member(2), counter: 7), host: "gpu1")),
       .values([ReadRequest(epoch: 2, key: key), ReadRequest(epoch: .max, key: key)]),
     ] + requests.map { .register(KeyRequest(version: 1, epoch: 2, key: key, request: $0, source: Member(9))) }
@@ -982,12 +982,6 @@ private let ballot = Ballot(counter: 9, member: Member(1))
     var request = KeyRequest(version: 1, epoch: 2, key: key, request: .prepare(ballot), source: nil)
     request.announcedValue = descriptor
     return request
-  }
-
-  private static var orderOfCurrentRelease: WriteCommand {
-    var command = order(content: content, conditions: [], mayBeWritten: false)
-    command.understandsOwnersFull = true
-    return command
   }
 
   private static let content = SmallContent(bytes: [1, 2, 3], fields: ValueFields(contentType: "a/b") ?? ValueFields())

@@ -13,15 +13,14 @@ struct CompositionStateTests {
   private static let full = CopyResult.Outcome.failed(Failure(.diskFull, "no space"))
   private static let down = CopyResult.Outcome.failed(Failure(.unavailable, "no answer"))
 
-  /// Returns the coordinator's verdicts after the first owners have responded. `earlierCount` of the first owners run
-  /// an earlier release.
-  private func judge(_ outcomes: [CopyResult.Outcome], earlierCount: Int = 0) throws -> (
+  /// Returns the coordinator's verdicts after the first owners have responded.
+  private func judge(_ outcomes: [CopyResult.Outcome]) throws -> (
     isSettled: Bool, outcome: Result<CompositionState.Composed, Failure>
   ) {
     let address = try PeerAddress(parsing: "127.0.0.1:1")
     let voters = (1...3).map {
       CompositionState.Voter(
-        member: Member(UInt16($0)), peer: Peer(name: "node\($0)", address: address), reportsDigests: $0 > earlierCount)
+        member: Member(UInt16($0)), peer: Peer(name: "node\($0)", address: address))
     }
     let state = CompositionState(view: View(epoch: 1, owners: voters.map(\.member)), voters: voters)
     let results = zip(voters, outcomes).map { CopyResult(peer: $0.peer, outcome: $1) }
@@ -53,19 +52,5 @@ struct CompositionStateTests {
       let failure = try #require(throws: Failure.self) { try judge(outcomes).outcome.get() }
       #expect(ExchangeError.refused(failure).callsForStreaming && failure.outcome == WriteOutcome.none)
     }
-  }
-
-  @Test func anOwnerOfAnEarlierReleaseDoesNotDetermineTheValue() throws {
-    let (same, other) = (
-      CopyResult.Outcome.staged(Self.checksum, digests: nil),
-      CopyResult.Outcome.staged(ValueChecksum(high: 3, low: 4), digests: nil)
-    )
-    #expect(try !judge([other, same], earlierCount: 2).isSettled)
-    let failure = #expect(throws: Failure.self) {
-      try judge([other, same, Self.lacking], earlierCount: 2).outcome.get()
-    }
-    #expect(failure?.kind == .storeFailed, "a relaying host of an earlier release streams the sources only after a 500")
-    let composed = try judge([other, same, Self.staged], earlierCount: 2).outcome.get()
-    #expect(composed.digests != nil && composed.holders.map(\.name) == ["node2", "node3"])
   }
 }

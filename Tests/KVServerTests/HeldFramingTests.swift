@@ -6,7 +6,7 @@ import Testing
 
 @Suite struct HeldFramingTests {
   @Test func commandsAndChunkEndsAreSentWithTheNextBytes() {
-    var held = HeldFraming(canFollow: true)
+    var held = HeldFraming()
     #expect(!held.hasCommand)
     held.add(.receive(from: 0))
     #expect(held.hasCommand)
@@ -15,12 +15,5 @@ import Testing
     #expect(held.beginChunk(byteCount: 1).text == "\r\n1\r\n")
     #expect(held.take().text == "\r\n")
     #expect(held.take().isEmpty)
-  }
-
-  @Test func anOwnerOfAnEarlierReleaseGetsNoCommands() {
-    var held = HeldFraming(canFollow: false)
-    held.add(.receive(from: 0))
-    #expect(!held.hasCommand)
-    #expect(held.beginChunk(byteCount: 1).text == "1\r\n")
   }
 }

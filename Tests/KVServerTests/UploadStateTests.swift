@@ -25,7 +25,7 @@ struct UploadStateTests {
 
     init(chain: [Int]) {
       _ = upload.adopt(upload.view, members.map { ("node\($0.number)", $0) }, at: now)
-      for index in 0..<3 { upload.join(index, canFollow: true, at: now) }
+      for index in 0..<3 { upload.join(index, at: now) }
       upload.bytesMax = 100_000
       upload.start(chain: chain)
     }
@@ -71,7 +71,7 @@ struct UploadStateTests {
       guard upload.upToDate.count(where: { $0 != index }) == 2 else { return }
       (files[index], reports[index]) = ([], [])
       upload.drop(index)
-      upload.join(index, canFollow: true, at: now)
+      upload.join(index, at: now)
     }
   }
 

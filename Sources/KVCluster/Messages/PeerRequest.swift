@@ -119,7 +119,7 @@ package struct KeyRequest: Hashable, Sendable {
   /// batched.
   package var mayLackBytes = false
   /// In a PREPARE, the value that the round is going to propose. An owner without free space for it responds with
-  /// `full`. Only hosts with `.longTransfers` understand this field.
+  /// `full`.
   package var announcedValue: RegisterValue?
 
   package init(

@@ -20,8 +20,6 @@ package struct WriteCommand: Hashable, Sendable {
   /// The change to the key's versions; nil for a write without such terms. For any change other than a write,
   /// `registerValue` is a deletion.
   package let change: VersionChange?
-  /// Whether the sender understands `WriteReport.ownersFull`. Only hosts with `.longTransfers` understand this field.
-  package var understandsOwnersFull = false
 
   package init(
     epoch: UInt64, key: Key, registerValue: RegisterValue, source: Member, content: SmallContent?, conditions: [UInt8],
@@ -72,7 +70,8 @@ extension WriteCommand {
     writer.write(key.bytes)
     registerValue.write(to: &writer)
     writer.write(source.number)
-    writer.write(flag: content != nil, hasMore: understandsOwnersFull)
+    // The previous release reports full owners only if the second bit is set.
+    writer.write(flag: content != nil, hasMore: true)
     content?.write(to: &writer)
     writer.write(conditions)
     writer.write(flag: mayAlreadyBeApplied, hasMore: change != nil)
@@ -84,8 +83,7 @@ extension WriteCommand {
     key = try reader.key()
     registerValue = try RegisterValue(reading: &reader)
     source = Member(try reader.integer16())
-    let (hasContent, hasExtension) = try reader.flagAndExtensionBit()
-    (content, understandsOwnersFull) = (hasContent ? try SmallContent(reading: &reader) : nil, hasExtension)
+    content = try reader.flagAndExtensionBit().flag ? try SmallContent(reading: &reader) : nil
     conditions = try reader.bytes(max: Self.conditionBytesMax)
     let (flag, hasChange) = try reader.flagAndExtensionBit()
     (mayAlreadyBeApplied, change) = (flag, hasChange ? try VersionChange(reading: &reader) : nil)

@@ -57,12 +57,6 @@ package struct Acceptors: Sendable {
     return Reply(ReadResponse(answer), of: member, layout)
   }
 
-  /// Returns whether a member's host understands the fields with which full owners are detected and reported.
-  func reportsFullDisks(_ member: Member, _ cluster: Cluster) -> Bool {
-    guard member != cluster.topology.ownMember else { return true }
-    return cluster.topology.peer(of: member).map { peers.isLocal($0) || peers.watch.has(.longTransfers, $0) } ?? false
-  }
-
   /// Handles a request from another node. If a LEARN cannot be applied at once, the key is queued for this node's own
   /// repair, because fetching the bytes may take longer than a coordinator waits for the response.
   nonisolated(nonsending) func voteForPeer(_ request: KeyRequest) async -> PeerResponse {

@@ -77,9 +77,7 @@ extension Coordinator {
     var message = KeyRequest(request, key, layout, source: bytes.source, content: bytes.content)
     message.mayLackBytes = bytes.mayLackBytes
     let cluster = current.value
-    if case .prepare = request, newValue?.kind == .value, acceptors.reportsFullDisks(member, cluster) {
-      message.announcedValue = newValue
-    }
+    if case .prepare = request, newValue?.kind == .value { message.announcedValue = newValue }
     let listener: VoteBatches.Listener = { tell(.init($0, of: member, layout)) }
     guard member == cluster.topology.ownMember else {
       return acceptors.peers.vote(message, of: member, cluster, listener)

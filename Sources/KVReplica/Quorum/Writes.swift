@@ -106,12 +106,11 @@ package struct Writes: Sendable {
     let cluster = current.value
     guard let peer = cluster.topology.peer(of: owner), hasReportedRecently(owner, layout) else { return .notAsked }
     // A disk that has left the layout cannot be named as a source. It has pushed the bytes to the owners.
-    var asked = WriteCommand(
+    let asked = WriteCommand(
       epoch: layout.groups[order.key.slot.group].epoch, key: order.key, registerValue: order.registerValue,
       source: order.holders.first ?? own ?? owner, content: order.content, conditions: order.preconditions.lines,
       mayAlreadyBeApplied: mayBeWritten,
       change: order.change)
-    asked.understandsOwnersFull = coordinator.acceptors.reportsFullDisks(owner, cluster)
     return await coordinator.acceptors.peers.delegate(asked, by: layout.version, of: peer, cluster)
   }
 
@@ -136,9 +135,7 @@ package struct Writes: Sendable {
       change: order.change)
     let bytes = Coordinator.Bytes(source: order.source, content: order.content)
     var attempts = WriteAttempts(mayBeWritten: order.mayAlreadyBeApplied)
-    let report = await run(mine, layout, bytes, &attempts)
-    guard case .ownersFull(_, let mayBeWritten) = report, !order.understandsOwnersFull else { return .written(report) }
-    return .written(.undecided(mayBeWritten: mayBeWritten))
+    return .written(await run(mine, layout, bytes, &attempts))
   }
 
   /// Coordinates a write on this node. If the layout changes after an owner may have accepted the write, this node

@@ -69,8 +69,8 @@ struct Drain: Sendable {
   /// be able to return to this host later, and a majority of the key's owners must be available on other hosts.
   private func mayInterrupt(_ activity: OpenConnections.Activity) -> Bool {
     let (topology, peers) = (parts.current.value.topology, parts.peers)
-    guard let copy = activity.copy, let requester = topology.peer(named: copy.requester),
-      peers.watch.has(.longTransfers, requester), let view = topology.layout?.view(of: copy.key.slot)
+    guard let copy = activity.copy, topology.peer(named: copy.requester) != nil,
+      let view = topology.layout?.view(of: copy.key.slot)
     else { return false }
     return [view.owners, view.nextOwners ?? view.owners].allSatisfy { owners in
       let others = owners.filter { !view.lost.contains($0) }.compactMap(topology.peer(of:))

@@ -39,9 +39,7 @@ extension ReplicatedValues {
   private func compositionState(_ view: View) -> CompositionState {
     let topology = current.value.topology
     let voters = view.voters.compactMap { member in
-      topology.peer(of: member).map {
-        CompositionState.Voter(member: member, peer: $0, reportsDigests: relay.peers.supportsLongTransfers($0))
-      }
+      topology.peer(of: member).map { CompositionState.Voter(member: member, peer: $0) }
     }
     return CompositionState(view: view, voters: voters)
   }

@@ -49,12 +49,10 @@ struct ReplicatedValues: Sendable {
 
   /// Returns whether this node coordinates a write although it owns no copy. Otherwise it relays the request to an
   /// owner, and the request fails if that owner does.
-  func coordinates(_ request: ValueRequest, for owners: [Peer], _ cluster: Cluster) -> Bool {
+  func coordinates(_ request: ValueRequest, _ cluster: Cluster) -> Bool {
     // An upload ends with the deletion of its records, which have reserved keys.
     let deletesRecord = request.operation == .delete && request.key.isReserved && !request.key.isOldVersion
-    // Owners of earlier releases cannot form a chain unless the coordinator has a copy.
     return (deletesRecord || stagingView(of: request, cluster) != nil) && cluster.topology.layout?.isReplicated == true
-      && !owners.contains { relay.peers.watch.lacks(.longTransfers, $0) }
   }
 
   /// Returns the key's voters if each of them is to stage the value before the vote. Returns nil if the key has only

@@ -212,7 +212,7 @@ final class ValueService: Sendable {
       case .versioned: return try await replicated.serve(request, cluster, &body)
       case .shared(let received): return .done(try await replicated.finishPut(request, received, telling: body))
       }
-    case .peer(let owner, let others) where replicated.coordinates(request, for: [owner] + others, cluster):
+    case .peer where replicated.coordinates(request, cluster):
       return try await replicated.serve(request, cluster, &body)
     case .peer(let owner, let others):
       let owners = relay.peers.health.order([owner] + others, tryingFor: request.speedMeasure)

@@ -96,8 +96,3 @@ extension ExchangeError {
   /// Whether the write that has failed may have been chosen, or may still be.
   var hasUnknownOutcome: Bool { if case .refused(let failure) = self { failure.outcome == .unknown } else { false } }
 }
-
-extension PeerClient {
-  /// Returns whether an owner's release can follow other owners, and reports its progress and the digests.
-  func supportsLongTransfers(_ peer: Peer) -> Bool { isLocal(peer) || watch.has(.longTransfers, peer) }
-}

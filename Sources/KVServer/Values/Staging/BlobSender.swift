@@ -64,15 +64,14 @@ final class BlobSender: Sendable {
   }
 
   nonisolated(nonsending) private func attempt(_ transfer: BlobTransfer, isFirst: Bool) async throws(ExchangeError) {
-    let canFollow = transfer.push.peers.supportsLongTransfers(peer)
-    let request = transfer.stagingRequest(isChained: canFollow)
+    let request = transfer.stagingRequest()
     var link = transfer.push.link(to: peer, request)
     link.isBackground = !isFirst
     var connection = try await offer(request, over: link, transfer)
     // The owner may read slowly, and a closed TCP window also counts toward the acknowledgement timeout.
     connection.useIdleTimeout()
-    guard transfer.join(index, canFollow: canFollow) else { throw Self.dropped }
-    var held = HeldFraming(canFollow: canFollow)
+    guard transfer.join(index) else { throw Self.dropped }
+    var held = HeldFraming()
     do throws(ExchangeError) {
       while try await !carryOutStep(&held, &connection, link, transfer) {}
     } catch {

@@ -46,7 +46,7 @@ extension BlobTransfer {
     let (receivers, peers) = shared.withLock { ($0.upload.receivers, $0.senders.map(\.peer)) }
     // Only the first owner of a chain is timed throughout, so the order is random.
     let fit = receivers.indices.filter {
-      receivers[$0].isLive && receivers[$0].canFollow && !push.peers.isLocal(peers[$0])
+      receivers[$0].isLive && !push.peers.isLocal(peers[$0])
         && push.peers.health.state(of: peers[$0]) == .healthy
     }
     .shuffled()

@@ -130,20 +130,17 @@ final class BlobTransfer: Sendable {
   /// Returns the reservation for an offer to an owner, or nil if no offer should be made now. An owner that is slow or
   /// silent gets a second offer only if the upload needs it.
   func reserve(for index: Int, _ peer: Peer, isFirst: Bool) -> SlowPeers.UploadReservation? {
-    let (mayJoin, isNeeded, isAtStart) = read {
-      ($0.mayJoin(index), $0.lacksQuorum, $0.window.start == 0)
-    }
+    let (mayJoin, isNeeded) = read { ($0.mayJoin(index), $0.lacksQuorum) }
     let isWanted = isNeeded || isFirst || [.healthy, .failing].contains(push.peers.health.state(of: peer))
-    let isPossible = mayJoin && (isAtStart || push.peers.supportsLongTransfers(peer))
-    let offer = isPossible && isWanted ? push.peers.slow.reserveUpload(to: peer, isNeeded: isNeeded) : nil
-    if isFirst { change { $0.receivers[index].phase = offer != nil ? .offered : isPossible ? .spared : .out } }
+    let offer = mayJoin && isWanted ? push.peers.slow.reserveUpload(to: peer, isNeeded: isNeeded) : nil
+    if isFirst { change { $0.receivers[index].phase = offer != nil ? .offered : mayJoin ? .spared : .out } }
     return offer
   }
 
   /// Returns the request that asks an owner to stage the blob. The owner must have space for the bytes so far.
-  func stagingRequest(isChained: Bool) -> ValueRequest {
+  func stagingRequest() -> ValueRequest {
     var (request, staging) = (request, BlobRequest.Staging())
-    (staging.hasDigestTrailer, staging.isChained) = (!request.options.wantedDigests.isEmpty, isChained)
+    (staging.hasDigestTrailer, staging.isChained) = (!request.options.wantedDigests.isEmpty, true)
     request.options.peerOperation = .blob(BlobRequest(.stage(staging), push.blob))
     // With a stated length, an owner would confirm the blob before the coordinator has checked it and ended the body.
     request.body = .chunked
@@ -156,8 +153,8 @@ final class BlobTransfer: Sendable {
   func noteSpace(_ space: DiskSpaceReport?, of index: Int) { shared.withLock { $0.spaces[index] = space } }
 
   /// Records that an owner has accepted an offer. Returns false if the transfer has ended meanwhile.
-  func join(_ index: Int, canFollow: Bool) -> Bool {
-    change { $0.join(index, canFollow: canFollow, at: .now) }
+  func join(_ index: Int) -> Bool {
+    change { $0.join(index, at: .now) }
     return !isOver
   }
 

@@ -24,8 +24,8 @@ struct ChainFollower {
   /// The blob offset at which the body's own bytes begin; nil until the last command has arrived.
   private var end: Int?
   private var isDissolved = false
-  /// The number of bytes that were last reported; nil if the coordinator has not asked for reports.
-  private var reportedByteCount: Int?
+  /// The number of bytes that were last reported.
+  private var reportedByteCount = 0
   private var line: [UInt8] = []
 
   init(_ request: ValueRequest, _ id: BlobID, _ blob: GrowingBlob, _ peers: PeerClient, _ cluster: Cluster) {
@@ -80,7 +80,7 @@ struct ChainFollower {
       let isWhole = line.last == HTTPByte.lineFeed
       guard isWhole || count == 0 || line.count > ChainCommand.lineBytesMax else { continue }
       switch isWhole ? ChainCommand(line: exchange(&line, with: []).dropLast()) : nil {
-      case .report?: reportedByteCount = 0
+      case .report?: break
       case .follow(let names)?: sources = names[...]
       case .receive(let offset)?: (end, sources, isDissolved) = (offset, sources.suffix(1), true)
       case .end(let byteCount)?: end = byteCount
@@ -100,8 +100,9 @@ struct ChainFollower {
     var byteCount = value.byteCount
     let asked = ValueRequest(.follow(from: byteCount), blob: id, of: request.key)
     // No command can be read during this wait, so a source that hangs must not prolong it.
-    let timeout = reportedByteCount != nil ? RelayAttempts.stallMax : stallMax
-    guard let fetch = try? await BlobFetch(asked, over: link, cluster, within: timeout) else { return false }
+    guard let fetch = try? await BlobFetch(asked, over: link, cluster, within: RelayAttempts.stallMax) else {
+      return false
+    }
     return try await fetch.run(into: &value) { () throws(ExchangeError) in
       try readCommands(&body)
       return sources.first == name && (!isDissolved || byteCount < end ?? 0)
@@ -111,13 +112,13 @@ struct ChainFollower {
     } moved: {
       byteCount += $0
       blob.grow(to: byteCount)
-      if byteCount - (reportedByteCount ?? 0) >= Self.unreportedBytesMax { await report(byteCount, body) }
+      if byteCount - reportedByteCount >= Self.unreportedBytesMax { await report(byteCount, body) }
     }
   }
 
-  /// Reports the progress if the coordinator wants to know it. A failure shows when the next command is read.
+  /// Reports the progress to the coordinator. A failure shows when the next command is read.
   private mutating func report(_ byteCount: Int, _ body: borrowing RequestBody) async {
-    guard let reported = reportedByteCount, byteCount > reported, end == nil else { return }
+    guard byteCount > reportedByteCount, end == nil else { return }
     reportedByteCount = byteCount
     try? await body.sendInterim(ChainCommand.reportHead(byteCount: byteCount).encoded())
   }

@@ -22,8 +22,6 @@ struct CompositionState {
   struct Voter {
     let member: Member
     let peer: Peer
-    /// Whether the owner's release checks the stated digests and reports the wanted ones.
-    let reportsDigests: Bool
   }
 
   /// A value that is ready for the vote.
@@ -44,21 +42,20 @@ struct CompositionState {
   func isSettled(_ results: [CopyResult]) -> Bool {
     let lacking = results.filter { $0.failure?.kind == .conflict }.map(\.peer)
     let staged = results.filter(\.isStaged).map(\.peer)
-    return finalRefusal(results) != nil || isQuorum(staged + lacking) && (staged.isEmpty || composed(results) != nil)
+    return finalRefusal(results) != nil || isQuorum(staged + lacking)
   }
 
   /// Returns the value to vote on, or the reason why there is none. Nothing has been written in either case.
   func outcome(of results: [CopyResult], about subject: String) -> Result<Composed, Failure> {
     if let refusal = finalRefusal(results) { return .failure(refusal.withNothingWritten) }
     if let composed = composed(results) { return .success(composed) }
-    // A source is not reported as missing if an owner of an earlier release has found it.
-    let kinds: [Failure.Kind] = results.contains(where: \.isStaged) ? [.storeFailed] : [.conflict, .storeFailed]
+    let kinds: [Failure.Kind] = [.conflict, .storeFailed]
     let reason = kinds.lazy.compactMap { kind in results.first { $0.failure?.kind == kind }?.failure }.first
     return .failure((reason ?? Failure(.storeFailed, "\(subject): no owner has composed it")).withNothingWritten)
   }
 
   private func composed(_ results: [CopyResult]) -> Composed? {
-    for result in results where voters.contains(where: { $0.peer == result.peer && $0.reportsDigests }) {
+    for result in results {
       guard case .staged(let checksum, let digests) = result.outcome else { continue }
       let holders = results.filter { if case .staged(checksum, _) = $0.outcome { true } else { false } }
       return Composed(checksum: checksum, digests: digests, holders: holders.map(\.peer))

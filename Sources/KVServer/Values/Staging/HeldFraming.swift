@@ -4,17 +4,12 @@ import KVHTTP
 /// The chain commands and chunk framing that a `BlobSender` has yet to send. They are held until they can be sent
 /// together with other bytes, because each separate packet wakes the owner.
 struct HeldFraming {
-  /// Whether the owner's release understands commands. Commands for other owners are dropped.
-  private let canFollow: Bool
-  private var bytes: ArraySlice<UInt8>
+  /// Begins with the request for progress reports, which the owner needs only with its first command.
+  private var bytes = ChainCommand.report.chunk[...]
   /// Whether the bytes include a command that the owner must receive before the sender waits.
   private(set) var hasCommand = false
 
-  /// Begins with the request for progress reports, which the owner needs only with its first command.
-  init(canFollow: Bool) { (self.canFollow, bytes) = (canFollow, canFollow ? ChainCommand.report.chunk[...] : []) }
-
   mutating func add(_ command: ChainCommand) {
-    guard canFollow else { return }
     bytes += command.chunk
     hasCommand = true
   }

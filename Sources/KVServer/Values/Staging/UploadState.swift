@@ -37,8 +37,6 @@ struct UploadState {
     var position = 0
     /// When the receiver last made progress, or last had nothing to do.
     var movedAt: Instant
-    /// Whether the owner's release can follow other owners and report its progress.
-    var canFollow = false
     /// The sources that the follower was last given, and how often it has been directed to the next one.
     var sources: [String] = []
     var sourceChangeCount = 0
@@ -103,10 +101,9 @@ struct UploadState {
   }
 
   /// Records that an owner has accepted an offer, and so has an empty file.
-  mutating func join(_ index: Int, canFollow: Bool, at now: Instant) {
+  mutating func join(_ index: Int, at now: Instant) {
     let old = receivers[index]
-    receivers[index] = Receiver(
-      name: old.name, member: old.member, phase: .following, movedAt: now, canFollow: canFollow)
+    receivers[index] = Receiver(name: old.name, member: old.member, phase: .following, movedAt: now)
     receivers[index].lateJoinCount = old.lateJoinCount + (trailers == nil ? 0 : 1)
   }
 
@@ -190,7 +187,7 @@ struct UploadState {
       return .command(.receive(from: receiver.position))
     }
     let sources = sources(for: index)
-    guard receiver.canFollow, !sources.isEmpty else { return .stop }
+    guard !sources.isEmpty else { return .stop }
     if sources == receiver.sources { return .wait }
     (receivers[index].sources, receivers[index].sourcesSentAt) = (sources, now)
     return .command(.follow(sources))
@@ -198,7 +195,7 @@ struct UploadState {
 
   private func sources(for index: Int) -> [String] {
     if let place = chain.firstIndex(of: index) { return [receivers[chain[place - 1]].name] }
-    let names = upToDate.filter { receivers[$0].canFollow }.map { receivers[$0].name }
+    let names = upToDate.map { receivers[$0].name }
     let shift = receivers[index].sourceChangeCount % max(names.count, 1)
     return Array(names[shift...] + names[..<shift])
   }
