@@ -31,14 +31,11 @@ import Testing
     layout.groups.indices.filter { layout.groups[$0].phase == phase }
   }
 
-  @Test(arguments: [(true, 9), (false, 2)])
-  func aReplacementJoinsTheGoalIfAllHostsCanFollow(isAllowed: Bool, disk: Int) throws {
-    var plan = Self.plan(Self.running, answering: [1, 9, 3, 4])
-    plan.hostsLackingNewGoalSupport = isAllowed ? [] : ["h2"]
-    let following = try #require(plan.nextLayout(Self.running, Self.ballot))
-    #expect(following.next?.members[1].disk == Self.disk(disk))
-    #expect(following.superseded.isEmpty != isAllowed)
-    #expect(plan.progress?.text.hasSuffix("waits: h2 must answer, and run 0.4.0 or later") == !isAllowed)
+  @Test func aReplacementJoinsTheGoal() throws {
+    let following = try #require(
+      Self.plan(Self.running, answering: [1, 9, 3, 4]).nextLayout(Self.running, Self.ballot))
+    #expect(following.next?.members[1].disk == Self.disk(9))
+    #expect(!following.superseded.isEmpty)
   }
 
   @Test func noGroupSwitchesToASupersededGoalThatHasLostItsMajority() throws {

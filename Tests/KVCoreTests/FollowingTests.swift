@@ -45,7 +45,6 @@ import Testing
     let page = ListPage(entries: [.value(value)], next: nil)
     #expect(try ListPage(parsing: page.serialized(as: .lines)) == page)
     #expect(page.forClients == plain)
-    #expect(page.withoutMilliseconds() == plain)
   }
 
   @Test func aSecondSiteKeepsItsTimeUntilItsSourceChanges() throws {

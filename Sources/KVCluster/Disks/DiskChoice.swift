@@ -26,13 +26,6 @@ struct DiskChoice {
       ($0.diskNumber > 0 || !$0.leavingDiskNumbers.isEmpty) && desired.names.contains($0.host)
     }
     guard layout?.current.hasDisks == true || isAnyListed else { return }
-    let earlier = plan.allHeartbeats.filter { $0.space == nil }.map(\.name).sorted()
-    if earlier.contains(where: { layout?.current.hasDisks != true || desired.names.contains($0) }) {
-      let text = "Disks= takes effect once all hosts can use it: upgrade \(LayoutPlan.abbreviatedList(earlier))"
-      guard layout?.current.hasDisks == false else { throw .init(text: text) }
-      hindrance = text
-      return
-    }
     let present = Dictionary(zip(layout?.current.desired.names ?? [], layout?.current.hostDisks ?? [])) { first, _ in
       first
     }

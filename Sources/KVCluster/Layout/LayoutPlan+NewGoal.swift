@@ -12,9 +12,7 @@ extension LayoutPlan {
 
   /// Returns the reason why the running change cannot take a new goal now, for the status; nil if it can.
   func obstacleToNewGoal(_ layout: Layout) -> String? {
-    guard layout.canTakeNewGoal else { return "the running change must go on first" }
-    if hostsLackingNewGoalSupport.isEmpty { return nil }
-    return "\(Self.abbreviatedList(hostsLackingNewGoalSupport)) must answer, and run 0.4.0 or later"
+    layout.canTakeNewGoal ? nil : "the running change must go on first"
   }
 
   func draftOfNewGoal(_ layout: Layout, _ blocked: BlockedMoves) -> Draft? {

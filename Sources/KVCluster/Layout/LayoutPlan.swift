@@ -17,8 +17,6 @@ package struct LayoutPlan: Sendable {
   /// this applies to every disk without a recent heartbeat.
   private let longAbsentDisks: Set<DiskID>?
   private let movingMax: Int
-  /// The hosts that may run a release that cannot read a layout with superseded goals.
-  package var hostsLackingNewGoalSupport: [String] = []
   let digest: @Sendable ([UInt8]) -> [UInt8]
 
   /// `digest` must compute MD5 (RFC 1321), which seeds the rendezvous hashing.

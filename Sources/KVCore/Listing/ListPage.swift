@@ -118,13 +118,10 @@ package struct ListPage: Equatable, Sendable {
 
   /// The page without version records and milliseconds, which only nodes receive. Client programs rely on the number of
   /// fields in a line and on the time format.
-  package var forClients: ListPage { withoutMilliseconds(keepingRecords: false) }
-
-  /// Returns the page without milliseconds, for a host whose protocol level lacks `following`.
-  package func withoutMilliseconds(keepingRecords: Bool = true) -> ListPage {
+  package var forClients: ListPage {
     let plain = entries.map { entry -> ListEntry in
       guard case .value(var value) = entry, value.versionRecord != nil || value.millisecond > 0 else { return entry }
-      (value.versionRecord, value.millisecond) = (keepingRecords ? value.versionRecord : nil, 0)
+      (value.versionRecord, value.millisecond) = (nil, 0)
       return .value(value)
     }
     var page = ListPage(entries: plain, next: next)

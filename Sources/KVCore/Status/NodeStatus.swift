@@ -2,10 +2,8 @@ import KVHTTP
 
 /// The status that a node reports about itself: the response to `GET /?status`, as one flat JSON object.
 package struct NodeStatus: Equatable, Sendable {
-  /// The maximum size of a status. `plainBytesMax` applies to a host without `Disks=`, and is the most that earlier
-  /// releases read.
+  /// The maximum size of a status.
   package static let bytesMax = 64 << 10
-  static let plainBytesMax = 16 << 10
   package static let unreachableMax = 8
   private static let unreachablePrefix = "unreachable."
 
@@ -183,7 +181,7 @@ package struct NodeStatus: Equatable, Sendable {
       reportedProblems.attention?.text, reportedProblems.attention?.isOnlyNoted ?? false
     )
     // Drops the problems if the status is too long, because readers would then consider the host down.
-    if !reportedProblems.isEmpty, json.bytes.count >= (disks.isEmpty ? Self.plainBytesMax : Self.bytesMax) {
+    if !reportedProblems.isEmpty, json.bytes.count >= Self.bytesMax {
       reportedProblems = []
     }
   }

@@ -172,21 +172,9 @@ package final class LayoutStore: Sendable {
   /// The plan for the next layout, derived from the current state and the latest reports.
   var plan: LayoutPlan {
     let known = knownLayout
-    var plan = LayoutPlan(
+    return LayoutPlan(
       known: known, ownHeartbeat: hello, heartbeats: reports.recent(),
       longAbsentDisks: reports.longSilentDisks(of: known?.members.map(\.disk) ?? []), digest: MD5.digest)
-    plan.hostsLackingNewGoalSupport = known.map(hostsBlockingGoalChange) ?? []
-    return plan
-  }
-
-  /// Returns the hosts that prevent a running change from taking a new goal. A host that stays must have shown that its
-  /// release supports this; any other host counts only if it is known not to.
-  private func hostsBlockingGoalChange(_ layout: Layout) -> [String] {
-    let staying = Set((layout.next ?? layout.current).hosts.filter { !layout.lost.contains($0.member) }.map(\.name))
-    let peers = current.value.topology.otherPeers.filter {
-      staying.contains($0.name) ? !watch.has(.newGoals, $0) : watch.lacks(.newGoals, $0)
-    }
-    return peers.map(\.name)
   }
 
   /// The hosts that did not respond when all hosts were last contacted.

@@ -182,11 +182,9 @@ package final class PeerRequestHandler: LocalMember {
     else {
       return .otherLayout(layouts.knownLayout?.version ?? 0)
     }
-    let (peers, asker) = (acceptors.peers, current.value.topology.peer(of: request.member))
-    let namesUnreadable = asker.map { peers.isLocal($0) || peers.watch.has(.unreadableKeys, $0) } ?? false
     do throws(StoreError) {
       let (page, isLast) = try await acceptors.registers.acceptedValuesPage(
-        of: group, behind: request.afterKey, limit: PeerResponse.heldMax, namesUnreadable: namesUnreadable
+        of: group, behind: request.afterKey, limit: PeerResponse.heldMax
       ) { layout.view(of: $0).nextOwners?.contains(request.member) ?? false }
       return .held(page, isLast: isLast)
     } catch {

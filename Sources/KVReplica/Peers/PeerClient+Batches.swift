@@ -72,7 +72,7 @@ extension PeerClient {
     _ request: KeyRequest, of member: Member, _ cluster: Cluster, _ listener: @escaping VoteBatches.Listener
   ) {
     guard let peer = cluster.topology.peer(of: member) else { return listener(nil) }
-    guard let batcher = votes.batcher(for: request), !watch.lacks(.voteBatches, peer) else {
+    guard let batcher = votes.batcher(for: request) else {
       return requestUnbatchedVote(request, of: member, peer, cluster, listener)
     }
     guard votes.begin(at: member) else { return listener(nil) }
@@ -90,7 +90,7 @@ extension PeerClient {
   /// Returns whether the disk's votes may share a message with those of its host's other disks. An unhealthy disk would
   /// delay them.
   func canBatchWithOtherDisks(_ peer: Peer) -> Bool {
-    watch.has(.hostBatches, peer) && !isLocal(peer) && health.state(of: peer) == .healthy && !watch.isSuspect(peer)
+    !isLocal(peer) && health.state(of: peer) == .healthy && !watch.isSuspect(peer)
   }
 
   /// Requests the votes of several disks of one host in one message. Returns nil if the host does not respond.

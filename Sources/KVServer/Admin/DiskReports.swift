@@ -25,7 +25,7 @@ struct DiskReports: Sendable {
     }
   }
 
-  /// Limits the reported problems, because earlier releases read only a limited number of JSON members in a status.
+  /// Limits the reported problems, so that the status stays below `NodeStatus.bytesMax`.
   private static let problemsMax = 16
 
   /// The disks, ordered by number. The data directory is included if it stores values.

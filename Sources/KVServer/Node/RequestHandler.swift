@@ -49,8 +49,8 @@ final class RequestHandler: DiskService {
       return Answer(.json(leftovers.json.bytes))
     case .node(.slots(let request), let mark?): return Answer(.message(try await files.slots(request, for: mark).bytes))
     case .list(let request):
-      let page = compatiblePage(try await values.list(request, cluster), by: request.relayMark, cluster).serialized(
-        as: request.format)
+      let found = try await values.list(request, cluster)
+      let page = (request.relayMark == nil ? found.forClients : found).serialized(as: request.format)
       return Answer(request.format == .lines ? .text(String(decoding: page, as: UTF8.self)) : .json(page))
     case .node(let request, _):
       if request == .methods || request == .methodsOfNode, let bytesMax = cluster.limits.valueBytesMax {
@@ -70,14 +70,6 @@ final class RequestHandler: DiskService {
       }
       return Answer(.message(reply))
     }
-  }
-
-  /// Returns the page in a form that a client, or the node identified by `mark`, can read. A host may have been
-  /// downgraded to an earlier release after an import.
-  private func compatiblePage(_ page: ListPage, by mark: RelayMark?, _ cluster: Cluster) -> ListPage {
-    guard let mark else { return page.forClients }
-    let isEarlier = cluster.topology.peer(named: mark.node).map { files.relay.peers.watch.lacks(.following, $0) }
-    return isEarlier == true ? page.withoutMilliseconds() : page
   }
 
   /// Returns the list of a value's parts. The response is empty if the value is a single file or does not exist.

@@ -25,10 +25,7 @@ extension LargeValues {
     guard let valueBytes = request.valueBytes else { return try await putOfUnknownLength(request, cluster, &body) }
     let neededBytes = max(valueBytes, request.options.requiredFreeBytes ?? 0)
     if neededBytes > cluster.configuration.cluster.splitAboveBytes {
-      do throws(ExchangeError) { return try await putInParts(request, cluster, &body) } catch {
-        // Until all hosts support parts, the value is stored as one file.
-        guard error.kind == .notImplemented, !body.isBodyRequested else { throw error }
-      }
+      return try await putInParts(request, cluster, &body)
     }
     if neededBytes <= PartSize.splitBytesMin { request.options.requiredFreeBytes = nil }
     do throws(ExchangeError) { return try await singleFiles.write(request, &body) } catch let refusal {

@@ -20,14 +20,9 @@ struct PartSpread: Sendable {
     cluster.topology.layout?.members.count(where: \.storesValues) ?? 0 > 1
   }
 
-  /// Queries the free space of all hosts. Fails if a host is so old that it would serve a part list as the value, or if
-  /// the hosts together lack the space.
+  /// Queries the free space of all hosts. Fails if the hosts together lack the space.
   init(for request: ValueRequest, _ hosts: ClusterStatus, _ cluster: Cluster) async throws(ExchangeError) {
     let statuses = await hosts.statuses(cluster)
-    if let old = statuses.first(where: { !$0.level.has(.parts) }) {
-      throw .refused(
-        Failure(.notImplemented, "\(request.subject): it needs parts, which \(old.node) does not know: upgrade it"))
-    }
     self.init(freeBytes: Dictionary(statuses.flatMap(\.stores).map { ($0.name, $0.freeBytes) }) { first, _ in first })
     let room = freeBytes.values.reduce(0, +) / (cluster.topology.layout?.current.copies ?? 1)
     guard let valueBytes = request.valueBytes, valueBytes > room else { return }

@@ -71,8 +71,6 @@ extension PartUpload {
         else { throw error }
       }
     }
-    // Only checks that all hosts run a release that supports parts.
-    if spread == nil { _ = try await PartSpread(for: ValueRequest(.put, record.key), hosts, values.current.value) }
     if record.phase != .listing {
       for offset in stride(from: 0, to: record.offset, by: record.partBytes) { try await join(at: offset) }
     }

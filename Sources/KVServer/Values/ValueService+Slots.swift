@@ -16,12 +16,11 @@ extension ValueService {
   /// follower has to list all keys.
   func slots(_ request: SlotsRequest) async throws(ExchangeError) -> SlotsResponse? {
     try await current.retryingIfStale(current.value) { cluster throws(ExchangeError) in
-      let (topology, watch) = (cluster.topology, relay.peers.watch)
+      let topology = cluster.topology
       guard let layout = topology.layout else {
         return topology.isStandalone && cluster.configuration.diskPatterns.isEmpty
           ? try await ownSlots(request, cluster) : nil
       }
-      guard !topology.otherStoringPeers.contains(where: { watch.lacks(.secondSites, $0) }) else { return nil }
       let answer = SlotsResponse(merging: try await parts(request, layout, cluster), to: request, layout)
       guard current.value.topology.layoutVersion == layout.version else { throw .staleLayout(.listingOutdated) }
       return answer

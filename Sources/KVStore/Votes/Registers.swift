@@ -137,10 +137,9 @@ package final class Registers: Sendable {
   }
 
   /// Returns a page of the versions that the disk holds of a group's keys after `last`, and whether it is the last
-  /// page. Each key is read under its lock, so that no vote is reported before it is durable. Without
-  /// `namesUnreadable`, a bad file fails the whole page.
+  /// page. Each key is read under its lock, so that no vote is reported before it is durable.
   package func acceptedValuesPage(
-    of group: Int, behind last: Key?, limit: Int, namesUnreadable: Bool = false, where isWanted: (Slot) -> Bool
+    of group: Int, behind last: Key?, limit: Int, where isWanted: (Slot) -> Bool
   ) async throws(StoreError) -> (page: [HeldKey], isLast: Bool) {
     try await files.perform { () async throws(StoreError) in
       var page: [HeldKey] = []
@@ -152,7 +151,7 @@ package final class Registers: Sendable {
           guard let held = try await acceptedValueUnderLock(key) else { continue }
           page.append(HeldKey(key: key, ballot: held.ballot, registerValue: held.registerValue))
         } catch {
-          guard namesUnreadable, error.isDiskFault, files.readFailures.isPersistentlyUnreadable(key) else {
+          guard error.isDiskFault, files.readFailures.isPersistentlyUnreadable(key) else {
             throw error
           }
           page.append(HeldKey(unreadable: key))
