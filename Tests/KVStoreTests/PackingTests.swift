@@ -72,7 +72,7 @@ import TestSupport
     #expect(try format() == "kvnode 2\n")
     #expect(try await run(.unpack).values == 1)
     #expect(Checksum.of(try fixture.directory.read("data/values/12/hashme")) == Checksum.of(bytes))
-    #expect(try format() == "kvnode 1\n")
+    #expect(try format() == "kvnode 2\n")
   }
 
   @Test func noFlippedByteAndNoShorterFileGivesOtherBytes() async throws {
@@ -164,29 +164,11 @@ import TestSupport
     #expect(try fixture.store.blobs.open(stored.blob, of: key)?.bytes(0..<20_000) == text(20_000))
   }
 
-  @Test func theFormatIsNotLoweredWhileAPackedValueReturnsFromAside() async throws {
+  @Test func aPackedValueStaysAsideIfTheFormatForbidsIt() async throws {
     let stored = RegisterValue(try await fixture.put(key, text(20_000)))
     try await run()
     #expect(try fixture.store.groupFiles.setAside(group: 0x12) { _ in true } == 1)
-    #expect(try await fixture.store.blobs.restageFromAside(stored, of: key))
-    #expect(try await run(.unpack).remainder == .arriving)
-    #expect(try format() == "kvnode 2\n")
-    await fixture.store.blobs.dropUpload(stored.blob, of: key)
-    #expect(try await run(.unpack).remainder == nil)
-    #expect(try format() == "kvnode 1\n")
-  }
-
-  @Test func aPackedValueStaysAsideWhileAndAfterTheFormatIsLowered() async throws {
-    let stored = RegisterValue(try await fixture.put(key, text(20_000)))
-    try await run()
-    #expect(try fixture.store.groupFiles.setAside(group: 0x12) { _ in true } == 1)
-    let aside = try Directory(path: "\(dataPath)/aside")
-    let isLocked = try aside.lock()
-    #expect(isLocked)
-    #expect(try await !fixture.store.blobs.restageFromAside(stored, of: key))
-    _ = consume aside
-    try await run(.unpack)
-    #expect(try format() == "kvnode 1\n")
+    try fixture.directory.write(Array("kvnode 1\n".utf8), to: "data/format")
     #expect(try await !fixture.store.blobs.restageFromAside(stored, of: key))
   }
 }

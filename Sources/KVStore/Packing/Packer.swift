@@ -42,18 +42,7 @@ package struct Packer: ~Copyable {
     for candidate in deferred {
       if await !foundEnoughSpace(rewriting: candidate.key) { summary.withoutSpace += 1 }
     }
-    if selection.goal == .unpack, selection.prefix.isEmpty { restoreFormat() }
     return summary
-  }
-
-  /// Lowers the store's format if no compressed value is left, so that earlier releases can open the directory again.
-  private mutating func restoreFormat() {
-    guard progress.damagedCount + progress.failedCount + summary.withoutSpace == 0 else { return }
-    do throws(SystemError) {
-      summary.remainder = try directory.lowerFormat { () throws(SystemError) in try selection.findRemainder() }
-    } catch {
-      progress.report(PackingSelection.Problem(path: StoreName.format, error: .failed(error)))
-    }
   }
 
   private mutating func foundEnoughSpace(rewriting key: Key) async -> Bool {

@@ -83,35 +83,14 @@ struct PackingDirectory: ~Copyable {
   /// Durably allows compressed values in the store's format.
   func raiseFormat() throws(SystemError) {
     guard try !DataDirectory.allowsPacked(root) else { return }
-    try DataDirectory.changingFormat(in: root) { () throws(SystemError) in try writeFormat(allowsPacked: true) }
+    try DataDirectory.changingFormat(in: root) { () throws(SystemError) in try writeFormat() }
   }
 
-  /// Durably forbids compressed values in the store's format, unless `findRemainder` finds any. Returns what it has
-  /// found. A format that allows versions is never lowered.
-  func lowerFormat(
-    unless findRemainder: () throws(SystemError) -> PackedRemainder?
-  ) throws(SystemError) -> PackedRemainder? {
-    guard try DataDirectory.allowsPacked(root), try !DataDirectory.allowsVersions(root) else { return nil }
-    var remainder: PackedRemainder?
-    try keepingFilesAside { () throws(SystemError) in
-      remainder = try findRemainder()
-      guard remainder == nil else { return }
-      try DataDirectory.changingFormat(in: root) { () throws(SystemError) in try writeFormat(allowsPacked: false) }
-    }
-    return remainder
-  }
-
-  /// Runs `call` while the node takes no file back from `aside/`.
-  private func keepingFilesAside(_ call: () throws(SystemError) -> Void) throws(SystemError) {
-    guard let aside = try root.directory(StoreName.aside) else { return try call() }
-    guard try aside.withExclusiveLock(call) != nil else { throw .locked }
-  }
-
-  private func writeFormat(allowsPacked: Bool) throws(SystemError) {
+  private func writeFormat() throws(SystemError) {
     if try DataDirectory.allowsVersions(root) { return }
     guard let old = try root.openFile(StoreName.format) else { throw .absent(call: "openat") }
     let file = try packing.createUnnamedFile()
-    let text = allowsPacked ? DataDirectory.packedFormat : DataDirectory.format
+    let text = DataDirectory.packedFormat
     try Array(text.utf8).withBytes { bytes throws(SystemError) in try file.write(bytes, at: 0) }
     try file.copyStatus(of: old)
     // Backups detect changes by length and modification time, and the length stays the same.

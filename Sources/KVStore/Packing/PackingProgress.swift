@@ -61,16 +61,4 @@ package struct PackingSummary: Equatable, Sendable {
   package var changed = 0
   /// The number of values that were skipped for lack of free space above `MinFree=`.
   package var withoutSpace = 0
-  /// The reason why the store's format still allows compressed values after all values were to be decompressed.
-  package var remainder: PackedRemainder?
-}
-
-/// Values that are or may be compressed, and that a `Packer` could not reach.
-package enum PackedRemainder: Sendable {
-  /// A compressed value is in `refused/`.
-  case refused
-  /// Values wait in `joining/`.
-  case joining
-  /// The node has taken a compressed value back during the run.
-  case arriving
 }

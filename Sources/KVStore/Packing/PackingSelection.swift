@@ -42,51 +42,6 @@ package struct PackingSelection {
     }
   }
 
-  /// Looks for compressed values that decompressing `values/` has not reached.
-  ///
-  /// Files move in both directions between `joining/` and `refused/`, and from `joining/` and `staging/` to `values/`.
-  /// Each destination is searched after its source, so that a file that moves during the search is not missed.
-  func findRemainder() throws(SystemError) -> PackedRemainder? {
-    if try hasJoiningValues() { return .joining }
-    if try hasSelectedValue(in: StoreName.refused) { return .refused }
-    if try hasJoiningValues() { return .joining }
-    if try hasStagedValue() { return .arriving }
-    return try hasSelectedValue(in: StoreName.values) ? .arriving : nil
-  }
-
-  private func hasJoiningValues() throws(SystemError) -> Bool {
-    try !root.directory.groups(in: StoreName.joining).isEmpty
-  }
-
-  private func hasSelectedValue(in shelf: String) throws(SystemError) -> Bool {
-    for group in try root.directory.groups(in: shelf) {
-      var walk = try root.directory.walk(group, in: shelf)
-      while let entry = walk?.next() {
-        switch entry {
-        case .unreadable(_, let error): throw error
-        case .value(_, let place, let name): if try isSelected(name, in: place) { return true }
-        case .stray: continue
-        }
-      }
-    }
-    return false
-  }
-
-  private func hasStagedValue() throws(SystemError) -> Bool {
-    guard let directory = try root.directory.directory(StoreName.staging) else { return false }
-    let staging = Walk.Place(directory, [StoreName.staging])
-    for name in try staging.directory.names() where try isSelected(name, in: staging) { return true }
-    return false
-  }
-
-  /// A file that looks damaged, as an upload in progress may, is not selected.
-  private func isSelected(_ name: String, in place: Walk.Place) throws(SystemError) -> Bool {
-    do throws(StoreError) { return try open(name, in: place) != nil } catch {
-      if case .failed(let failure) = error { throw failure }
-      return false
-    }
-  }
-
   /// Returns the selected values in one of the directories below `values/`.
   func candidates(in shard: Int, _ report: (Problem) -> Void) -> [Candidate] {
     var walk: Walk?

@@ -60,29 +60,19 @@ package final class StagedBlobs: Sendable {
         attribute.valueBytes == registerValue.valueBytes, try attribute.matchesFileLength(file, file.status())
       else { return false }
       let label = try CompressedFileHeader.read(file, file.status(), attribute)
-      guard try formatAllows(label),
+      // Earlier releases lowered the format in `kvctl compress --undo`, but left the files in `aside/` compressed.
+      guard try label == nil || DataDirectory.allowsPacked(dataDirectory.root),
         (try? await DecompressingReader(label).checksum(of: file)) == registerValue.checksum
       else { return false }
-      // Check the format again under the lock, which keeps `kvctl compress --undo` from lowering it before the rename.
-      let isMoved = try aside.withSharedLock(waiting: false) { () throws(SystemError) in
-        guard try formatAllows(label) else { return false }
-        try MovedFileKeyRecord.remove(of: name, in: aside)
-        try file.removeAttribute(StoreName.quarantinedKeyAttribute)
-        let stagedName = StoreName.blob(registerValue.blob, of: key)
-        try aside.rename(name, to: stagedName, in: dataDirectory.staging)
-        staging.restagedFileNames.withLock { _ = $0.insert(stagedName) }
-        return true
-      }
-      return isMoved == true
+      try MovedFileKeyRecord.remove(of: name, in: aside)
+      try file.removeAttribute(StoreName.quarantinedKeyAttribute)
+      let stagedName = StoreName.blob(registerValue.blob, of: key)
+      try aside.rename(name, to: stagedName, in: dataDirectory.staging)
+      staging.restagedFileNames.withLock { _ = $0.insert(stagedName) }
+      return true
     } catch {
       throw .failed(error)
     }
-  }
-
-  /// Returns whether the store's format allows a file with this compression label, which is nil for a plain file.
-  private func formatAllows(_ label: CompressedFileHeader?) throws(SystemError) -> Bool {
-    if label == nil { return true }
-    return try DataDirectory.allowsPacked(dataDirectory.root)
   }
 
   /// Returns whether a version's bytes are ready to be accepted. With `trustingTwin`, unverified bytes under the

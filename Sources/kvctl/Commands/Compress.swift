@@ -114,7 +114,6 @@ private struct CompressWork: Sendable {
     }
     bar.end()
     try StandardOutput().write(isJSON ? report.json(progress, findings, store: path) : report.text)
-    if let warning = report.warning(store: path) { Process.writeError(warning) }
     if let failure = report.failure(progress) { throw failure }
   }
 

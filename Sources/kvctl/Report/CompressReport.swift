@@ -77,21 +77,6 @@ enum CompressReport {
     return object
   }
 
-  /// Returns a line for standard error if `--undo` could not lower the format of the store.
-  func warning(store path: String) -> String? {
-    guard case .unpacked(let done) = self, let remainder = done.remainder else { return nil }
-    let reason =
-      switch remainder {
-      case .refused: "refused/ contains a compressed value. Resolve it with kvctl adopt, and then run"
-      case .joining: "values wait in joining/. When kvctl status shows that the host has joined, run"
-      case .arriving: "the node was taking a compressed value back. Run"
-      }
-    return """
-      kvctl: the format of \(PrintableText.escape(Array(path.utf8))) still allows compressed values, because \
-      \(reason) kvctl compress --undo again\n
-      """
-  }
-
   /// Returns the error with which the command ends, or nil if it succeeded.
   func failure(_ progress: PackingProgress) -> CommandError? {
     var reasons = [

@@ -222,37 +222,6 @@ join_with_conflicts() {
   eventually 10 has_nothing_refused 2
 }
 
-@test "compress --undo keeps the format while a compressed value is refused or joining, and its advice helps" {
-  local key adoption undo=("$KVCTL" compress --undo --config "$CLUSTER/node2.conf")
-  key=$(for number in {1..100}; do (($(slot_of "both$number") > 32768)) || echo "both$number"; done | sed -n 1p)
-  seq 100000 >value
-  start_alone 1 2
-  echo other | put 1 "$key" -
-  put 2 "$key" value
-  "$KVCTL" compress --older-than 0 --config "$CLUSTER/node2.conf"
-  join 1 2
-  eventually 300 is_joined 1 2
-  assert_matches 'still allows compressed values, because refused/ .* kvctl adopt' "$("${undo[@]}" 2>&1)"
-  assert_equal 'kvnode 2' "$(cat "$CLUSTER/node2/format")"
-
-  kill_node 2
-  # It waits for the node to store the value.
-  adopt 2 --replace "$key" 3>&- &
-  adoption=$!
-  eventually 60 has_files 2 joining 1
-  assert_matches 'still allows compressed values, because values wait in joining/' "$("${undo[@]}" 2>&1)"
-  assert_equal 'kvnode 2' "$(cat "$CLUSTER/node2/format")"
-
-  start_node 2
-  wait "$adoption"
-  eventually 300 is_joined 1 2
-  assert_equal '' "$("${undo[@]}" 2>&1 >/dev/null)"
-  assert_equal 'kvnode 1' "$(cat "$CLUSTER/node2/format")"
-  get 1 "$key" | cmp - value
-}
-
-# has_files N DIRECTORY COUNT
-has_files() { (($(files_in "$1" "$2") == $3)); }
 
 has_nothing_refused() { [[ $(status "$1" refused) == null ]]; }
 

@@ -97,7 +97,6 @@ described() {
   assert_matches "${LINE}decompressed 1 value" "$(kvctl compress --undo)"
   cmp value "$file"
   assert_equal "$before" "$(described)"
-  assert_equal 'kvnode 1' "$(cat "$data/format")"
 }
 
 # bats test_tags=slow

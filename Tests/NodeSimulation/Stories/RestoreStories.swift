@@ -15,8 +15,6 @@ extension Story {
     Story("restore-of-expired", with: [.readme]) { try await $0.restoreExpiredValues() },
     Story("restore-of-voters", with: [.disks], diskCount: 1) { try await $0.restoreTwoDataDirectories() },
     Story("restore-to-full-disk") { try await $0.restoreToFullDisk() },
-    Story("unpack-while-aside") { try await $0.unpackAfterRestore(whileFileIsIn: StoreName.aside) },
-    Story("unpack-while-restaged") { try await $0.unpackAfterRestore(whileFileIsIn: StoreName.staging) },
   ]
 }
 
@@ -83,31 +81,6 @@ extension NodeWorld {
     guard await comesTrue(withinSeconds: 60, { host.dataDisk.image.storyFile != image.storyFile }) else {
       throw Violation("a full disk cannot set outdated values aside")
     }
-    host.dataDisk.fail(count: 0) { _ in false }
-    try await readAtRest()
-  }
-
-  /// A restored host sets a packed file aside, and takes it back through `staging/`. Its disk hangs after each rename,
-  /// so that `kvctl compress --undo` can run while the file is in `directory`.
-  fileprivate func unpackAfterRestore(whileFileIsIn directory: String) async throws {
-    let host = try await storeAtRest()[2]
-    await pack(host, .pack(storedBeforeNanoseconds: .max))
-    let packed = try required(storyCopies().first(where: host.dataDisk.holds))
-    let (image, packedBytes) = (host.dataDisk.image, try required(File.status(ofPath: packed.path)).byteCount)
-    host.kill()
-    try await startAll()
-    _ = try await awaitRest()
-    host.replaceDisk(by: image)
-    try await host.start()
-    host.dataDisk.fail { call in
-      if call.kind == .rename { host.startHangingStoringDisks(for: 0.5) }
-      return false
-    }
-    try await reach("the packed file is in \(directory)/", pauseSeconds: 0.05) {
-      let place = try Directory(path: "\(host.dataDisk.path)/\(directory)")
-      return try place.names().contains { try place.status(of: $0)?.byteCount == packedBytes }
-    }
-    await pack(host, .unpack)
     host.dataDisk.fail(count: 0) { _ in false }
     try await readAtRest()
   }
