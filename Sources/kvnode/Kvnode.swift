@@ -29,7 +29,7 @@ enum Kvnode {
     case .listDisks: listDisks(files)
     case .run:
       Process.configureHeaps()
-      run(load(files, asForReload: false), files, stateDirectory: options.stateDirectory)
+      run(load(files, asForReload: false).configuration, files, stateDirectory: options.stateDirectory)
     }
     Process.exit(0)
   }
@@ -48,11 +48,8 @@ enum Kvnode {
   private static func read(_ files: ConfigurationFiles, asForReload: Bool) throws(ConfigurationError)
     -> HostConfiguration
   {
-    let read = try HostConfiguration(files, isNode: true) { configuration throws(ConfigurationError) in
-      do throws(TLSError) { _ = try TLSContexts(configuration.tls) } catch {
-        throw ConfigurationError(problems: [ConfigurationProblem(file: nil, line: nil, message: "[TLS]: \(error)")])
-      }
-    }
+    try LetterCaseCheck.run(on: files)
+    let read = try HostConfiguration(files, isNode: true)
     if asForReload { try read.checkForReload() }
     return read
   }
@@ -73,10 +70,7 @@ enum Kvnode {
     for warning in warnings { printError("warning: \(warning)") }
   }
 
-  private static func run(
-    _ loaded: HostConfiguration, _ files: ConfigurationFiles, stateDirectory: String?
-  ) {
-    let configuration = loaded.configuration
+  private static func run(_ configuration: Configuration, _ files: ConfigurationFiles, stateDirectory: String?) {
     do {
       // Signals are blocked before the first thread starts, so that all threads inherit the signal mask.
       let signals = try Signals()
@@ -90,12 +84,12 @@ enum Kvnode {
       let node = try Node(
         configuration, version: Version.current, openFilesMax: openFilesMax, logger: logger,
         droppedLogLines: { log.droppedCount }, stateDirectory: stateDirectory)
-      record(loaded, in: configuration.dataDirectory, logger)
+      recordLetterCaseCheck(in: configuration.dataDirectory, logger)
       logStart(configuration, sockets, logger)
       start.end()
       node.run(
         sockets, signals: signals, watching: files,
-        reload: { reload(files, dataDirectory: configuration.dataDirectory, logger) },
+        reload: { reload(files, logger) },
         forceExit: {
           log.flush(within: logFlushTimeout)
           Process.exit(0)
@@ -130,17 +124,16 @@ enum Kvnode {
     }
   }
 
-  private static func record(_ loaded: HostConfiguration, in dataDirectory: String, _ logger: Logger) {
-    do throws(SystemError) { try loaded.record(inDataDirectory: dataDirectory) } catch {
+  private static func recordLetterCaseCheck(in dataDirectory: String, _ logger: Logger) {
+    do throws(SystemError) { try LetterCaseCheck.recordPassed(inDataDirectory: dataDirectory) } catch {
       logger.warning("the data directory cannot record how the configuration was read: \(error)")
     }
   }
 
-  private static func reload(_ files: ConfigurationFiles, dataDirectory: String, _ logger: Logger) -> Reload {
+  private static func reload(_ files: ConfigurationFiles, _ logger: Logger) -> Reload {
     do throws(ConfigurationError) {
       let loaded = try read(files, asForReload: true)
       for warning in loaded.warnings { logger.warning("\(warning)") }
-      record(loaded, in: dataDirectory, logger)
       return .loaded(loaded.configuration)
     } catch {
       for problem in error.problems {

@@ -76,9 +76,12 @@ struct IgnoredLineTests {
     #expect(lines.count == 101 && lines.last?.isAboutSecurity == true)
   }
 
-  @Test func earlierReleasesIgnoredOtherCases() {
-    let text = "[Node]\nDataDirectory=/a\ndatadirectory=/b\nname=x\n[access]\nOpen=yes\n[Limits]\nMoveRate=0"
-    let reading = Configuration.caseSensitiveReading(of: [("main", Array(text.utf8))], hostName: "host")
-    #expect(reading == ("host", "/a", ["Node", "Access"]))
+  @Test func linesInAnotherCaseAreFoundWithTheDataDirectoryThatHeldWithoutThem() {
+    let text = "[Node]\nDataDirectory=/a\ndatadirectory=/b\n[access]\nopen=yes\n[Peers]\nname=192.0.2.1\n[ Limits]"
+    let lines = MiscasedLines([("main", Array(text.utf8))])
+    #expect(lines.dataDirectory == "/a")
+    #expect(lines.problems(in: nil).map(\.line) == [3, 4, 8])
+    #expect(lines.problems(in: ["Access", "TLS"]).map(\.line) == [4])
+    #expect(lines.problems(in: []).isEmpty)
   }
 }

@@ -99,29 +99,16 @@ package struct Configuration: Sendable, Equatable {
   ///     - files: Names (for messages) and contents. The main file comes first, then the drop-ins sorted by name.
   ///     - hostName: The node's name if the files set none.
   ///     - isNode: False if the caller is not a node of the cluster, so that its name need not be among the peers.
-  ///     - caseSensitiveSections: The sections in which names must have their documented case, as in earlier releases.
   ///     - isMember: Returns whether the node with that data directory already uses a layout agreed with other
   ///       hosts. Such a node may be missing from `[Peers]`, because it may be in the process of being removed.
   /// - Returns: The configuration, and a warning for each line that is ignored or suspect.
   /// - Throws: Every error in the files, each with what was expected.
   package static func parse(
     files: [(name: String, contents: [UInt8])], hostName: String, isNode: Bool = true,
-    caseSensitive: Set<String> = [], isMember: (_ name: String, _ dataDirectory: String) -> Bool = { _, _ in false }
+    isMember: (_ name: String, _ dataDirectory: String) -> Bool = { _, _ in false }
   ) throws(ConfigurationError) -> (configuration: Configuration, warnings: [ConfigurationProblem]) {
-    var reader = ConfigurationReader(files, hostName: hostName, isNode: isNode, caseSensitiveSections: caseSensitive)
+    var reader = ConfigurationReader(files, hostName: hostName, isNode: isNode)
     return try reader.finish(isMember: isMember)
-  }
-
-  /// Returns the node name and data directory as earlier releases, whose setting names were case-sensitive, read them
-  /// from the files. Also returns the sections in which those releases ignored lines because of their case. Nothing is
-  /// validated.
-  package static func caseSensitiveReading(
-    of files: [(name: String, contents: [UInt8])], hostName: String
-  ) -> (nodeName: String, dataDirectory: String, sections: [String]) {
-    let reader = ConfigurationReader(
-      files, hostName: hostName, isNode: false, caseSensitiveSections: Set(SettingNames.sections))
-    let sections = SettingNames.sections.filter(reader.sectionsInOtherCase.contains)
-    return (reader.configuration.nodeName, reader.configuration.dataDirectory, sections)
   }
 }
 

@@ -5,13 +5,10 @@ struct ConfigurationReader {
   /// The keys of a section with fixed keys, each with the function that applies its value.
   typealias Keys = [(name: String, read: @Sendable (inout ConfigurationReader, Assignment) -> Void)]
 
-  private let caseSensitiveSections: Set<String>
   let mainFile: String?
   let isNode: Bool
   let defaults: Configuration
   var configuration: Configuration
-  /// The sections in which lines were ignored because of `caseSensitiveSections`.
-  private(set) var sectionsInOtherCase: Set<String> = []
   var peerList = PeerListReader()
   /// The value of `Listen=`; `nil` while it has its default.
   var listen: [(address: ListenAddress, assignment: Assignment)]?
@@ -23,9 +20,8 @@ struct ConfigurationReader {
   var errors = ConfigurationProblemList()
   var warnings = ConfigurationProblemList()
 
-  init(_ files: [(name: String, contents: [UInt8])], hostName: String, isNode: Bool, caseSensitiveSections: Set<String>)
-  {
-    (mainFile, self.isNode, self.caseSensitiveSections) = (files.first?.name, isNode, caseSensitiveSections)
+  init(_ files: [(name: String, contents: [UInt8])], hostName: String, isNode: Bool) {
+    (mainFile, self.isNode) = (files.first?.name, isNode)
     defaults = Configuration(nodeName: hostName)
     configuration = defaults
     for (name, contents) in files { read(SettingsFile(name: name, contents: contents)) }
@@ -54,23 +50,12 @@ struct ConfigurationReader {
   private mutating func enter(
     _ written: String, before rest: ArraySlice<SettingsFile.Item>, file: String, line: Int
   ) -> String? {
-    let word = String(decoding: TextFile.trimmed(Array(written.utf8)[...]), as: UTF8.self)
-    guard let name = SettingNames.sections.first(where: { SettingNames.match(word, $0) }) else {
-      let body = rest.prefix(ConfigurationProblemList.countMax).prefix { if case .section = $0 { false } else { true } }
-      let keys = body.compactMap { if case .assignment(let assignment) = $0 { assignment.key } else { nil } }
-      ignore(IgnoredLine(unknownSection: written, keys: keys, file: file, line: line))
-      return nil
-    }
-    guard written != name, caseSensitiveSections.contains(name) else { return name }
-    sectionsInOtherCase.insert(name)
-    let message = "[\(ConfigurationProblem.shortened(written))]: \(Self.stillIgnoredMessage) [\(name)]"
-    let problem = ConfigurationProblem(file: file, line: line, message: message)
-    ignore(IgnoredLine(problem, isAboutSecurity: SettingNames.isAboutSecurity(section: name)))
+    if let name = SettingNames.section(named: written) { return name }
+    let body = rest.prefix(ConfigurationProblemList.countMax).prefix { if case .section = $0 { false } else { true } }
+    let keys = body.compactMap { if case .assignment(let assignment) = $0 { assignment.key } else { nil } }
+    ignore(IgnoredLine(unknownSection: written, keys: keys, file: file, line: line))
     return nil
   }
-
-  private static let stillIgnoredMessage =
-    "still ignored, as before the upgrade; correct the error that kvnode --check-config shows, and write"
 
   private mutating func read(_ written: Assignment, in section: String) {
     guard let keys = Self.keys[section] else {
@@ -80,15 +65,10 @@ struct ConfigurationReader {
     guard let key = keys.first(where: { SettingNames.match(written.key, $0.name) }) else {
       return ignore(IgnoredLine(unknownKey: written, in: section))
     }
-    if written.key != key.name, caseSensitiveSections.contains(section) {
-      sectionsInOtherCase.insert(section)
-      let isAboutSecurity = SettingNames.Setting(section: section, key: key.name).isAboutSecurity
-      return ignore(IgnoredLine(written, "\(Self.stillIgnoredMessage) \(key.name)=", isAboutSecurity: isAboutSecurity))
-    }
     let assignment = Assignment(file: written.file, line: written.line, key: key.name, value: written.value)
     let errorCount = errors.problems.count
     key.read(&self, assignment)
-    // Only a warning: a path may contain any character, and earlier releases accepted such paths.
+    // Only a warning: a path may contain any character.
     if errors.problems.count == errorCount, assignment.seemsCommented {
       ignore(IgnoredLine(assignment, "the comment is taken as part of the value; it needs a line of its own"))
     }

@@ -33,6 +33,12 @@ enum SettingNames {
     word.utf8.count == name.utf8.count && word.lowercased() == name.lowercased()
   }
 
+  /// Returns the documented name of the section that a header names, in any case; nil if there is none.
+  static func section(named written: String) -> String? {
+    let word = String(decoding: TextFile.trimmed(Array(written.utf8)[...]), as: UTF8.self)
+    return sections.first { match(word, $0) }
+  }
+
   static func nearestSection(to word: String) -> String? {
     sectionSynonyms[word.lowercased()] ?? nearest(to: word, among: sections)
   }

@@ -26,12 +26,11 @@ package struct ConfigurationFiles: Sendable {
   /// Pass false for `isNode` if the caller is not a node of the cluster and therefore need not be listed among the
   /// peers. The other parameters are passed to `Configuration.parse`.
   package func load(
-    isNode: Bool = true, caseSensitive: Set<String> = [],
-    isMember: (_ name: String, _ dataDirectory: String) -> Bool = { _, _ in false }
+    isNode: Bool = true, isMember: (_ name: String, _ dataDirectory: String) -> Bool = { _, _ in false }
   ) throws(ConfigurationError) -> (configuration: Configuration, warnings: [ConfigurationProblem]) {
     let files = try read()
     var (configuration, warnings) = try Configuration.parse(
-      files: files, hostName: Process.hostName, isNode: isNode, caseSensitive: caseSensitive, isMember: isMember)
+      files: files, hostName: Process.hostName, isNode: isNode, isMember: isMember)
     configuration.isManaged = files.contains {
       $0.name == "\(path).d/\(Self.listName)" && $0.contents.contains(Self.revisionOpening.utf8)
     }

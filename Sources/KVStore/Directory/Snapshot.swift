@@ -189,7 +189,7 @@ package struct Snapshot: ~Copyable, Sendable {
     guard let bytes = try root.contents(of: name, bytesMax: Self.copiedBytesMax) else { return }
     try target.replaceFile(name, by: "\(name).new", bytes)
     try target.openFile(name)?.give(toOwnerOf: root)
-    let (attribute, bytesMax) = (HostConfiguration.attribute, HostConfiguration.attributeBytesMax)
+    let (attribute, bytesMax) = (LetterCaseCheck.attribute, LetterCaseCheck.attributeBytesMax)
     guard name == StoreName.identifier, let value = try root.openFile(name)?.attribute(attribute, bytesMax: bytesMax)
     else { return }
     try target.openFile(name)?.setAttribute(attribute, value)

@@ -77,67 +77,46 @@ utf16() { iconv --to-code UTF-16; }
   assert_matches 'problem: node1: check the configuration: .*did you mean \[Access\]\?' "$output"
 }
 
-@test "after an upgrade, sections that cannot count in any case stay ignored, and the others count" {
+@test "the first start after an upgrade names the lines that were ignored, and succeeds once they are corrected" {
+  local advice='this line was ignored before the upgrade; write'
   store_of_earlier_release
-  configure 1 slip '[Node]' "datadirectory=$CLUSTER/other" '[Cluster]' replicas=3 '[limits]' maxvaluesize=5 \
-    '[tls]' certificate=/dev/null "privatekey=$PWD/key"
-  touch key
-  for _ in first second; do
-    start_healthy
-    assert_equal value "$(get 1 key)"
-    assert_matches 'more than 5 bytes' "$(raw 1 'PUT key\nlonger')"
-    ends_with 1 kvctl status
-    assert_matches "the values are in $CLUSTER/node1, .*\\[tls\\]: still ignored, as before the upgrade" "$output"
-    log_has 1 'Replicas=3: expected at most 1'
-    kill_node 1
-  done
-  [ ! -e "$CLUSTER/other" ]
-  kvctl check
-}
-
-@test "after an upgrade, a name that was ignored does not give the host another one's place" {
-  store_of_earlier_release
-  configure 1 slip '[Node]' name=node2 '[Peers]' node1=127.0.0.1 node2=127.0.0.2
-  ends_with 0 check
-  assert_matches '^node +node1,' "${lines[1]}"
-  assert_matches 'this host is node1 in \[Peers\], not node2' "$stderr"
-}
-
-@test "a section that has counted in another case is never ignored again" {
-  store_of_earlier_release
-  touch tokens
-  configure 1 access '[access]' "tokens=$PWD/tokens" anonymous=status
-  start_node 1
-  assert_equal 401 "$(status_of_get)"
-  kill_node 1
-  rm tokens
+  configure 1 slip '[Node]' "datadirectory=$CLUSTER/other" '[limits]' MaxValueSize=5 '[Cluster]' secret=0123456789abcdef
   ends_with 78 timeout 120 "$KVNODE" --config "$configuration"
-  assert_equal "kvnode: $PWD/tokens: cannot be read: No such file or directory" "$stderr"
+  assert_matches "slip.conf:2: $advice DataDirectory= .*slip.conf:3: $advice \\[Limits\\] .*slip.conf:6: $advice Secret= " "$stderr"
+  [[ $stderr != *0123456789abcdef* && ! -e $CLUSTER/other ]]
+  ends_with 78 check
+  assert_matches "$advice DataDirectory=" "$stderr"
+
+  configure 1 slip '[Limits]' MaxValueSize=5
+  start_healthy
+  assert_equal value "$(get 1 key)"
+  kill_node 1
+  configure 1 slip '[limits]' maxvaluesize=5
+  start_healthy
+  assert_matches 'more than 5 bytes' "$(raw 1 'PUT key\nlonger')"
 }
 
-@test "nor is it after a restore from a snapshot" {
-  touch tokens
-  configure 1 access '[access]' "tokens=$PWD/tokens" anonymous=status
+@test "the check after an upgrade concerns only the sections that the previous release still ignored" {
+  store_of_earlier_release
+  setfattr --name user.kvnode.case-sensitive --value 'Cluster TLS' "$CLUSTER/node1/id"
+  configure 1 slip '[limits]' maxvaluesize=5 '[Cluster]' replicas=3
+  ends_with 78 timeout 120 "$KVNODE" --config "$configuration"
+  assert_matches '^kvnode: [^ ]*slip.conf:4: .* write Replicas= to let it take effect, or remove it$' "$stderr"
+  configure 1 slip '[limits]' maxvaluesize=5
+  start_healthy
+  assert_matches 'more than 5 bytes' "$(raw 1 'PUT key\nlonger')"
+}
+
+@test "a store that is restored from a snapshot needs no such check" {
+  configure 1 slip '[limits]' maxvaluesize=5
   start_healthy
   kvctl snapshot begin
   kvctl snapshot finish
   kill_node 1
   rsync -aX "$CLUSTER/node1/snapshot/" backup/
-  rm -r tokens "$CLUSTER/node1"
+  rm -r "$CLUSTER/node1"
   rsync -aX backup/ "$CLUSTER/node1/"
-  ends_with 78 timeout 120 "$KVNODE" --config "$configuration"
-  assert_equal "kvnode: $PWD/tokens: cannot be read: No such file or directory" "$stderr"
-}
-
-@test "after an upgrade, kvctl ignores what the node ignores, and the status does not quote a secret" {
-  store_of_earlier_release
-  touch key
-  configure 1 slip '[tls]' Certificate=/dev/null "PrivateKey=$PWD/key" Required=all '[Cluster]' secret=0123456789abcdef
-  start_healthy
-  assert_equal value "$(kvctl get key)"
-  curl --silent --fail "$(url 1 '?status')" >status
-  grep -q 'still ignored' status
-  run -1 grep 0123456789abcdef status
+  ends_with 0 check
 }
 
 @test "a token is the same in each form that editors save" {
