@@ -48,7 +48,7 @@ package struct Replica: Sendable {
   ) throws {
     settings = try host?.settings ?? SettingsExchange(SettingsCopy(store, current, logger), peers, store.clock)
     let layouts = try LayoutStore(
-      store, current, stranded, joining, settings, peers.watch, logger: logger, beside: host?.layouts)
+      store, current, stranded, joining, settings, peers.watch, peers.level, logger: logger, beside: host?.layouts)
     (self.layouts, reports, self.executors) = (layouts, layouts.reports, executors)
     settingsGate = SettingsGate(copy: settings.copy) { layouts.knownLayout != nil }
     coordinator = Self.makeCoordinator(layouts, current, store, peers, network: executors.network)

@@ -4,18 +4,20 @@ import Testing
 @testable import KVCluster
 
 @Suite struct HelloTests {
-  /// Earlier releases end a greeting with a list of host names, which must be there and may be filled.
-  @Test func aGreetingEndsWithAListThatIsIgnored() throws {
-    func written(_ names: [String]) -> [UInt8] {
-      var writer = ByteWriter()
-      writer.write(names) { $0.write($1) }
-      return writer.bytes
-    }
-    let hello = Hello(
-      name: "a", disk: DiskID(high: 0, low: 1), desired: DesiredMembers(hosts: [], copies: 1, rule: .ranges),
-      addresses: [HostAddress(name: "b", address: "192.0.2.1:7776")])
-    let (bytes, empty) = (PeerRequest.hello(hello).bytes, written([]))
-    #expect(Array(bytes.suffix(4 + empty.count)) == Array("7776".utf8) + empty)
-    #expect(try PeerRequest(Array(bytes.dropLast(empty.count)) + written(["c", "d"])) == .hello(hello))
+  /// A later release may add words.
+  @Test func unknownWordsAreIgnored() throws {
+    let hello = Hello(name: "a", disk: DiskID(high: 0, low: 1), desired: DesiredMembers(names: ["a"]))
+    var writer = ByteWriter()
+    hello.write(to: &writer, words: ["c", "d"])
+    var reader = ByteReader(writer.bytes)
+    #expect(try Hello(reading: &reader) == hello)
+  }
+
+  @Test func theLevelsAreWordsOfWhichThePreviousReleaseReadsTheFirst() {
+    let levels = HostLevels(supported: ProtocolLevel(17), record: LevelRecord(store: .init(17), cluster: .init(16)))
+    #expect(levels.words == ["level-17", "store-17", "cluster-16"])
+    #expect(HostLevels(words: ["disk-unwritable"] + levels.words) == levels)
+    #expect(HostLevels(words: ["level-15"]) == HostLevels(supported: ProtocolLevel(15)))
+    #expect(HostLevels(words: ["level-x", "store--1"]) == HostLevels(supported: .unstated))
   }
 }

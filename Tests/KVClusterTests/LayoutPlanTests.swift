@@ -945,12 +945,14 @@ private let ballot = Ballot(counter: 9, member: Member(1))
 
   private static let questions: [PeerRequest] =
     [
-      .hello(
-        Hello(
-          name: "a", disk: Hosts.disk("a"), process: 11, cluster: Hosts.cluster, version: 3,
-          desired: DesiredMembers(names: ["a", "b"]),
-          valueCount: nil, misplacedValueCount: 4, synced: [SyncedGroup(group: 255, epoch: 1 << 62)],
-          addresses: [HostAddress(name: "b", address: "192.0.2.1:7776")])),
+      .heartbeat(
+        HostHeartbeat(
+          Hello(
+            name: "a", disk: Hosts.disk("a"), process: 11, cluster: Hosts.cluster, version: 3,
+            desired: DesiredMembers(names: ["a", "b"]),
+            valueCount: nil, misplacedValueCount: 4, synced: [SyncedGroup(group: 255, epoch: 1 << 62)],
+            addresses: [HostAddress(name: "b", address: "192.0.2.1:7776")]),
+          levels: HostLevels(record: LevelRecord(store: .current, cluster: .current)))),
       .prepareLayout(ballot), .acceptLayout(ballot, changing), .learnLayout(Hosts.layout("a")),
       .learnLayout(drawn),
       .renewLayout(
@@ -999,10 +1001,10 @@ private let ballot = Ballot(counter: 9, member: Member(1))
   private static let modifiedAt = HTTPDate(secondsSince1970: -1)
 
   private static let answers: [PeerResponse] = [
-    .hello(Hosts.hello("a", wishes: "ab"), nil, nil),
-    .hello(
-      Hosts.hello("a", wishes: "ab"), changing,
-      DiskProgress(bootCount: 1, ballotCounterAtStart: 2, highestUsedCounter: 1 << 62)),
+    .heartbeat(HostHeartbeat(Hosts.hello("a", wishes: "ab")), nil, [nil]),
+    .heartbeat(
+      HostHeartbeat(Hosts.hello("a", wishes: "ab")), changing,
+      [DiskProgress(bootCount: 1, ballotCounterAtStart: 2, highestUsedCounter: 1 << 62)]),
     .layout(.done, Hosts.disk("a")), .layout(.outbid(ballot), Hosts.disk("a")),
     .layout(.promised(accepted: ballot, changing), Hosts.disk("a")), .acknowledged, .otherLayout(5),
     .held([HeldKey(key: key, ballot: ballot, registerValue: descriptor)], isLast: true),
@@ -1098,9 +1100,9 @@ private let ballot = Ballot(counter: 9, member: Member(1))
   @Test(arguments: ["", "a\nb", "a b", "\u{1b}[31m", String(repeating: "n", count: 65)])
   func aNameThatIsNoHostsIsRefused(name: String) {
     let hello = Hello(name: name, disk: Hosts.disk("a"), desired: DesiredMembers(names: []))
-    #expect(throws: ByteReader.Malformed.self) { try PeerRequest(PeerRequest.hello(hello).bytes) }
+    #expect(throws: ByteReader.Malformed.self) { try PeerRequest(PeerRequest.heartbeat(HostHeartbeat(hello)).bytes) }
     let wish = Hello(name: "a", disk: Hosts.disk("a"), desired: DesiredMembers(names: [name]))
-    #expect(throws: ByteReader.Malformed.self) { try PeerRequest(PeerRequest.hello(wish).bytes) }
+    #expect(throws: ByteReader.Malformed.self) { try PeerRequest(PeerRequest.heartbeat(HostHeartbeat(wish)).bytes) }
   }
 }
 
@@ -1197,7 +1199,8 @@ private func expectedCause(of text: String) -> Problem.Code {
   @Test func aGreetingKeepsGroupsWithoutRoomApartFromSyncedOnes() throws {
     var hello = Hosts.hello("a", wishes: "ab", synced: [SyncedGroup(group: 1, epoch: 7)])
     hello.groupsWithoutSpace = [SyncedGroup(group: 2, epoch: 7)]
-    #expect(try PeerRequest(PeerRequest.hello(hello).bytes) == .hello(hello))
+    let request = PeerRequest.heartbeat(HostHeartbeat(hello))
+    #expect(try PeerRequest(request.bytes) == request)
   }
 
   @Test func onlyAnOwnerThatStaysMayLackBytesAndOnlyBesideAMajorityThatHasThem() {

@@ -3,17 +3,16 @@ import Testing
 @testable import KVCore
 
 @Suite struct ProtocolLevelTests {
-  @Test(arguments: [
-    (#""version":"0.1.0""#, 1), (#""version":"0.1.0","layout":2"#, 2), (#""version":"0.2.0""#, 3),
-    (#""version":"0.2.0","settings":"Peers=no""#, 4), (#""version":"0.3.0","level":5"#, 5),
-    (#""version":"1","level":9"#, 9),
-  ])
-  func aLevelIsStatedOrGuessedAndOnlyAStatedOneIsPassedOn(members: String, number: Int) throws {
+  @Test func aReleaseAddsAtMostOneLevel() {
+    #expect((0...1).contains(ProtocolLevel.current.number - ProtocolLevel.previous.number))
+  }
+
+  @Test(arguments: [("", 0, 0), (#","level":15"#, 15, 0), (#","level":17,"cluster_level":16"#, 17, 16)])
+  func aStatusPassesOnOnlyTheLevelsThatWereStated(members: String, level: Int, clusterLevel: Int) throws {
     let figures = ["peers", "values", "bytes", "free", "total", "uptime", "connections"].map { "\"\($0)\":0," }.joined()
     let status = try NodeStatus(
-      parsing: Array(#"{"node":"a","fingerprint":"f","health":"ok",\#(figures)\#(members)}"#.utf8))
-    #expect(status.level == ProtocolLevel(number))
-    #expect(status.level.has(.parts) == (number >= 3))
-    #expect(status.json.description.contains("level") == (number >= 5))
+      parsing: Array(#"{"node":"a","fingerprint":"f",\#(figures)"version":"1","health":"ok"\#(members)}"#.utf8))
+    #expect(status.level.number == level && status.clusterLevel.number == clusterLevel)
+    #expect(status.json.description.hasSuffix(#""health":"ok"\#(members)}"#))
   }
 }

@@ -43,13 +43,4 @@ import TestSupport
     node.parts.replica.layouts.recordRound(node.current.value, silent: ["node2", "node3"])
     #expect(progress == LayoutProgress(founding: "no answer from node2, node3", cause: .waitingForHost))
   }
-
-  @Test func aHostOfTheFirstReleaseIsNamedAndNothingIsServedBesideIt() {
-    let layouts = node.parts.replica.layouts
-    let line = "no layout yet: node2 runs 0.1.0 and must be upgraded; this version does not serve beside 0.1.0"
-    layouts.recordRound(node.current.value, silent: ["node2"], outdated: ["node2"])
-    #expect(progress?.text == line)
-    #expect(progress?.problem?.code == .changeBlocked)
-    #expect(layouts.status.reasonNotServing == line)
-  }
 }

@@ -42,7 +42,7 @@ import Testing
       #expect(metrics.contains("kvnode_peer_up{peer=\"node2\"} 0"))
       #expect(!metrics.contains("kvnode_relay_failures_total{"))
       // It has reacted: the next request goes to it.
-      #expect(nodes.nodes[0].parts.peers.watch.reasonNotToSend(to: peer, isBackground: false) == nil)
+      #expect(nodes.nodes[0].parts.peers.watch.reasonNotToSend(to: peer) == nil)
     }
   }
 
@@ -58,7 +58,7 @@ import Testing
       client: { nodes, _ in
         for _ in 0..<PeerSuspicion.failureCountMax { _ = await Self.look(nodes) }
         let peer = nodes.nodes[0].current.value.configuration.peers[1]
-        guard nodes.nodes[0].parts.peers.watch.reasonNotToSend(to: peer, isBackground: false) != nil else {
+        guard nodes.nodes[0].parts.peers.watch.reasonNotToSend(to: peer) != nil else {
           Issue.record("a silent node is not suspect")
           return
         }

@@ -1,3 +1,4 @@
+import KVCluster
 import KVCore
 import Testing
 import TestSupport
@@ -224,16 +225,13 @@ import TestSupport
     }
   }
 
-  @Test func nothingIsRelayedToAHostOfTheFirstReleaseUntilItIsUpgraded() async throws {
+  @Test func nothingIsChangedBesideAnOutdatedHostUntilItIsUpgraded() async throws {
     try await TestNodes.run(2) { nodes async throws in
       let (key, node) = (try ScriptedOwner.key(), nodes.nodes[0])
-      let owner = node.current.value.configuration.peers[1]
-      node.parts.peers.watch.note(.withoutMessages, of: owner)
-      // A reload does not make it forget that.
+      node.parts.peers.level.note(.init(HostLevels(supported: .unstated), cluster: nil), of: "node2")
+      // A reload does not make the node forget that.
       node.parts.peers.clear()
-      #expect(
-        try await nodes.ask("PUT \(key)\n")
-          == "ERROR: PUT \(key): node2 runs 0.1.0 and must be upgraded; this version does not serve beside 0.1.0\n")
+      #expect(try await nodes.ask("PUT \(key)\n").hasPrefix("ERROR: PUT \(key): node2 runs a release before "))
       #expect(try nodes.files(of: 1) == ([], []))
       try await Wire.test { await node.parts.replica.peerRequests.catchUp(with: "node2", node.current.value) }
       #expect(try await nodes.ask("PUT \(key)\n") == "\(key)\n")

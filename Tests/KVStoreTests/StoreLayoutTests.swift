@@ -75,7 +75,7 @@ import TestSupport
     let path = directory.path + "/data"
     #expect(
       error(directory)
-        == "data directory \(path): its file 'format' says '\(shown)', expected 'kvnode 1', 'kvnode 2' or 'kvnode 3'"
+        == "data directory \(path): its file 'format' says '\(shown)', which release \(Version.current) does not know"
     )
     #expect(try directory.read("data/format") == Array(content.utf8))
   }

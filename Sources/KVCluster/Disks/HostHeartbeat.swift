@@ -16,27 +16,26 @@ package struct DiskSpace: Hashable, Sendable {
 
 /// A heartbeat: the state of a host and of all its working disks, in one message.
 package struct HostHeartbeat: Hashable, Sendable {
-  private static let protocolLevelPrefix = "level-"
-
-  package let level: ProtocolLevel
+  package let levels: HostLevels
   /// The state of the host's data directory.
   package let host: Hello
   package let disks: [Hello]
-  /// The revision of the host's access keys and rules; nil from a release that does not store them in the cluster.
+  /// The revision of the host's access keys and rules.
   package let settings: SettingsNote?
 
-  package init(_ host: Hello, disks: [Hello] = [], settings: SettingsNote? = nil, level: ProtocolLevel = .current) {
-    (self.host, self.disks, self.settings, self.level) = (host, disks, settings, level)
+  package init(_ host: Hello, disks: [Hello] = [], settings: SettingsNote? = nil, levels: HostLevels = HostLevels()) {
+    (self.host, self.disks, self.settings, self.levels) = (host, disks, settings, levels)
   }
 
   package var all: [Hello] { [host] + disks }
 
   package func hasChanged(after last: HostHeartbeat) -> Bool {
-    disks.count != last.disks.count || zip(all, last.all).contains { $0.hasChanged(after: $1) }
+    levels != last.levels || disks.count != last.disks.count
+      || zip(all, last.all).contains { $0.hasChanged(after: $1) }
   }
 
   func write(to writer: inout ByteWriter) {
-    Self.write(host, to: &writer, words: ["\(Self.protocolLevelPrefix)\(level.number)"])
+    Self.write(host, to: &writer, words: levels.words)
     for numbers in [host.leavingDiskNumbers, host.overdueDiskNumbers] {
       writer.write(numbers.sorted()) { $0.write(UInt8($1)) }
     }
@@ -53,9 +52,6 @@ package struct HostHeartbeat: Hashable, Sendable {
     var words: [String] = []
     var host = try Hello(reading: &reader, words: &words)
     host.space = try Self.space(reading: &reader)
-    let number = words.first { $0.hasPrefix(Self.protocolLevelPrefix) }.flatMap {
-      Int($0.dropFirst(Self.protocolLevelPrefix.count))
-    }
     (host.leavingDiskNumbers, host.overdueDiskNumbers) = (
       try Self.numbers(reading: &reader), try Self.numbers(reading: &reader)
     )
@@ -69,7 +65,7 @@ package struct HostHeartbeat: Hashable, Sendable {
     }
     self.init(
       host, disks: disks, settings: try reader.optional(SettingsNote.init(reading:)),
-      level: number.map(ProtocolLevel.init) ?? .withUnnumberedHeartbeat)
+      levels: HostLevels(words: words))
   }
 
   private static func write(_ hello: Hello, to writer: inout ByteWriter, words: [String] = []) {

@@ -67,8 +67,8 @@ package struct Hello: Hashable, Sendable {
   /// The addresses of the layout's hosts. They are needed because a joining host's configuration may not list the hosts
   /// that are leaving.
   package var addresses: [HostAddress]
-  /// The disk's size and usage; nil from a release without `Disks=`. Only a `HostHeartbeat` transmits this field,
-  /// `leavingDiskNumbers` and `overdueDiskNumbers`.
+  /// The disk's size and usage. The `HostHeartbeat` encodes this field, `leavingDiskNumbers` and
+  /// `overdueDiskNumbers`.
   package var space: DiskSpace?
   /// The numbers of the host's disks that are to store nothing. `overdueDiskNumbers` has those that have failed for
   /// `DiskGrace=`.
@@ -104,13 +104,11 @@ package struct Hello: Hashable, Sendable {
     return hello != last
   }
 
-  /// Set in the epoch to encode a `groupsWithoutSpace` group in the list of synced groups. Earlier releases ignore such
-  /// an entry, since no group has that epoch.
+  /// Set in the epoch to encode a `groupsWithoutSpace` group in the list of synced groups.
   private static let noFreeSpaceBit: UInt64 = 1 << 63
   private static let unwritableFlag = "disk-unwritable"
 
-  /// Encodes the state. `words` are flags in a field where protocol level 2 expects host names; later levels skip the
-  /// flags that they do not know.
+  /// Encodes the state. `words` are flags with the syntax of host names; a reader skips those that it does not know.
   package func write(to writer: inout ByteWriter, words: [String] = []) {
     writer.write(name)
     writer.write(disk)

@@ -9,9 +9,6 @@ extension PeerRequest {
   package var bytes: [UInt8] {
     var writer = ByteWriter()
     switch self {
-    case .hello(let hello):
-      writer.write(UInt8(1))
-      hello.write(to: &writer)
     case .heartbeat(let heartbeat):
       writer.write(UInt8(21))
       heartbeat.write(to: &writer)
@@ -94,7 +91,6 @@ extension PeerRequest {
   package init(_ bytes: [UInt8]) throws(ByteReader.Malformed) {
     var reader = ByteReader(bytes)
     switch try reader.byte() {
-    case 1: self = .hello(try Hello(reading: &reader))
     case 2: self = .prepareLayout(try reader.ballot())
     case 3:
       let ballot = try reader.ballot()

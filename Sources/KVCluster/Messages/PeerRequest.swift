@@ -6,8 +6,6 @@ import KVHTTP
 package enum PeerRequest: Hashable, Sendable {
   /// Heartbeat: exchanges the state of both hosts and their disks.
   case heartbeat(HostHeartbeat)
-  /// The heartbeat of releases that support only one disk per host.
-  case hello(Hello)
   case prepareLayout(Ballot)
   /// A `prepareLayout` between two disks that were restored from backups. Any other disk refuses it.
   case renewLayout(VoteRecoveryRequest)
@@ -169,11 +167,8 @@ package struct HeldKeysRequest: Hashable, Sendable {
 
 /// The response to a `PeerRequest`.
 package enum PeerResponse: Hashable, Sendable {
-  /// The receiver's state; the layout in force, if the sender uses an older one; and the remembered counters of the
-  /// sender's disk, if they are ahead of those that it has just reported.
-  case hello(Hello, Layout?, DiskProgress?)
-  /// Like `hello`, but for all disks of both hosts. The counters are in the order of the disks in the sender's
-  /// heartbeat.
+  /// The receiver's state; the layout in force, if the sender uses an older one; and for each disk in the sender's
+  /// heartbeat, the remembered counters if they are ahead of those that it has just reported.
   case heartbeat(HostHeartbeat, Layout?, [DiskProgress?])
   case layout(LayoutResponse, DiskID)
   case acknowledged

@@ -11,11 +11,6 @@ extension PeerResponse {
   package var bytes: [UInt8] {
     var writer = ByteWriter()
     switch self {
-    case .hello(let hello, let layout, let remembered):
-      writer.write(UInt8(1))
-      hello.write(to: &writer)
-      writer.write(layout) { $1.write(to: &$0) }
-      writer.write(remembered) { $1.write(to: &$0) }
     case .heartbeat(let heartbeat, let layout, let remembered):
       writer.write(UInt8(15))
       heartbeat.write(to: &writer)
@@ -89,12 +84,6 @@ extension PeerResponse {
   package init(_ bytes: [UInt8]) throws(ByteReader.Malformed) {
     var reader = ByteReader(bytes)
     switch try reader.byte() {
-    case 1:
-      let hello = try Hello(reading: &reader)
-      let layout = try reader.optional { reader throws(ByteReader.Malformed) in try Layout(reading: &reader) }
-      self = .hello(
-        hello, layout,
-        try reader.optional { reader throws(ByteReader.Malformed) in try DiskProgress(reading: &reader) })
     case 2:
       let answer = try LayoutResponse(reading: &reader)
       self = .layout(answer, try reader.disk())

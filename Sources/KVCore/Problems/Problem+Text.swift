@@ -59,6 +59,7 @@ extension Problem {
     case .listsDiffer: "the peer lists differ: \(detail)"
     case .accessDiffers: "the access settings differ: \(detail)"
     case .settingsDiffer: "a setting differs: \(detail)"
+    case .hostOutdated: "\(detail): there, \(Wording.upgradeSteps)"
     case .versionsDiffer: "the versions differ: \(detail)"
     case .publicValues: "public without a key: \(detail)"
     case .diskDown where figures["readable"] == nil:

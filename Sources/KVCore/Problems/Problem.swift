@@ -48,6 +48,8 @@ package struct Problem: Equatable, Sendable {
     case followerSkipping = "follower_skipping"
     case followerDiffers = "follower_differs"
     case sizeUncounted = "size_uncounted"
+    case hostOutdated = "host_outdated"
+    case levelUnrecorded = "level_unrecorded"
     // These are found by asking all hosts.
     case hostDown = "host_down"
     case hostSilent = "host_silent"

@@ -30,6 +30,7 @@ package struct Wording: Equatable, Sendable {
     .warning, .disk, "waits for a disk that is out of service", "wait for a disk that is out of service",
     advice: "Bring back, replace or remove that disk.")
 
+  static let upgradeSteps = "stop kvnode, install release \(Version.current), and start it"
   private static let readLogAdvice = "Look at the log of that host."
   private static let freeSpaceAdvice = "Delete values, grow the file system, or add a host."
   private static let matchPeerListsAdvice = "Make [Peers] the same on every host, and reload."
@@ -224,6 +225,12 @@ package struct Wording: Equatable, Sendable {
     .settingsDiffer: Wording(
       .warning, .list, "Settings differ between the hosts",
       advice: "Make the settings and the tokens file the same on every host, and reload."),
+    .hostOutdated: Wording(
+      .critical, .list, "cannot work with a host whose release is too old",
+      advice: "On each host that is too old, \(upgradeSteps).", state: "waits for an upgrade"),
+    .levelUnrecorded: Wording(
+      .warning, .disk, "cannot finish the upgrade",
+      advice: "Check the disk (dmesg), and free some space on it. The node tries again by itself."),
     .versionsDiffer: Wording(
       .note, .list, "The hosts run different versions", advice: "Upgrade the others too, one at a time."),
     .publicValues: Wording(

@@ -1,49 +1,40 @@
-/// A number that states which peer features a host supports. Hosts send it in heartbeats and in their status. It
-/// increases whenever a release adds a `Feature`.
-package struct ProtocolLevel: Hashable, Sendable {
-  package static let current = ProtocolLevel(15)
-
-  /// A capability that not all releases have. docs/internals/peer-protocol.md has the same table.
-  package enum Feature: Sendable {
-    case layouts
-    case parts
-    case disks, settings, versions, voteBatches, stagingQuestions, slownessNotes
-    case expiryPause
-    case unreadableKeys
-    case newGoals
-    case hostBatches, chains
-    case publicPatterns, pendingRules
-    case following
-    case secondSites
-    case sizes
-    case longTransfers
-    case temporaryKeep, followerDetails
-    case foreignKeyIDs, removalKeepingACL
-
-    /// The first level that has the feature.
-    package var level: ProtocolLevel {
-      switch self {
-      case .layouts: ProtocolLevel(2)
-      case .parts: ProtocolLevel(3)
-      case .disks, .settings, .versions, .voteBatches, .stagingQuestions, .slownessNotes: ProtocolLevel(4)
-      case .expiryPause: ProtocolLevel(5)
-      case .unreadableKeys: ProtocolLevel(6)
-      case .newGoals: ProtocolLevel(7)
-      case .hostBatches, .chains: ProtocolLevel(8)
-      case .publicPatterns, .pendingRules: ProtocolLevel(9)
-      case .following: ProtocolLevel(10)
-      case .secondSites: ProtocolLevel(11)
-      case .sizes: ProtocolLevel(12)
-      case .longTransfers: ProtocolLevel(13)
-      case .temporaryKeep, .followerDetails: ProtocolLevel(14)
-      case .foreignKeyIDs, .removalKeepingACL: ProtocolLevel(15)
-      }
-    }
-  }
+/// Identifies the stored forms and the messages that a release knows. A release that adds any gets the next level.
+///
+/// A release runs only beside its own level and the previous one, so these two are the only levels that code may test
+/// for. docs/internals/peer-protocol.md explains how a cluster moves from one to the other.
+package struct ProtocolLevel: Hashable, Comparable, Sendable, CustomStringConvertible {
+  /// The level of this release.
+  package static let current = ProtocolLevel(16)
+  /// The level of `Version.previous`.
+  package static let previous = ProtocolLevel(15)
+  /// Stands for a level that a host has not stated, or that a store has not recorded.
+  package static let unstated = ProtocolLevel(0)
 
   package let number: Int
 
   package init(_ number: Int) { self.number = number }
 
-  package func has(_ feature: Feature) -> Bool { number >= feature.level.number }
+  package var description: String { "\(number)" }
+
+  package static func < (left: ProtocolLevel, right: ProtocolLevel) -> Bool { left.number < right.number }
+}
+
+/// The levels that a store has recorded durably. Neither is ever lowered.
+package struct LevelRecord: Hashable, Sendable {
+  /// The level that a release needs in order to open the store.
+  package var store: ProtocolLevel
+  /// The level that all hosts of the store's cluster have recorded as `store`.
+  package var cluster: ProtocolLevel
+
+  package init(store: ProtocolLevel = .unstated, cluster: ProtocolLevel = .unstated) {
+    (self.store, self.cluster) = (store, cluster)
+  }
+
+  /// The lowest level that another host must have.
+  package var requiredOfPeers: ProtocolLevel { max(cluster, .previous) }
+
+  /// Returns the higher of each level.
+  package func merged(with other: LevelRecord) -> LevelRecord {
+    LevelRecord(store: max(store, other.store), cluster: max(cluster, other.cluster))
+  }
 }

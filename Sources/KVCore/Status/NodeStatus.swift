@@ -9,7 +9,9 @@ package struct NodeStatus: Equatable, Sendable {
 
   package var node: String
   package var version: String
-  package var level = ProtocolLevel.current
+  /// The level of the node's release, and the level that is in force in its cluster.
+  package var level = ProtocolLevel.unstated
+  package var clusterLevel = ProtocolLevel.unstated
   /// A fingerprint of the peer list that the node uses.
   package var fingerprint: String
   package var peers: Int
@@ -122,7 +124,8 @@ package struct NodeStatus: Equatable, Sendable {
     uptimeSeconds = try Self.integer("uptime", of: object)
     connections = try Self.integer("connections", of: object)
     health = try Self.string("health", of: object)
-    level = object.integer("level").map(ProtocolLevel.init) ?? ProtocolLevel(guessedFrom: object)
+    level = object.integer("level").map(ProtocolLevel.init) ?? .unstated
+    clusterLevel = object.integer("cluster_level").map(ProtocolLevel.init) ?? .unstated
     // These members are omitted when they have nothing to report.
     uncountedParts = object.integer("counting") ?? 0
     savedBytes = object.integer("saved") ?? 0
@@ -254,7 +257,8 @@ package struct NodeStatus: Equatable, Sendable {
     if let publicAccess { object.add("public", publicAccess) }
     if let nearlyFullQuotasText { object.add("nearly_full", nearlyFullQuotasText) }
     if let settings { object.add("settings", settings.description) }
-    if !level.isGuessed { object.add("level", level.number) }
+    if level != .unstated { object.add("level", level.number) }
+    if clusterLevel != .unstated { object.add("cluster_level", clusterLevel.number) }
     for (host, reason) in unreachable.sorted(by: <) { object.add(Self.unreachablePrefix + host, reason) }
     reportedProblems.add(to: &object)
   }

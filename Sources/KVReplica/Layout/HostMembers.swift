@@ -17,8 +17,6 @@ package final class HostMembers: Sendable {
     var disks: [Entry] = []
     /// The disks that each host reported in its last heartbeat.
     var reported: [String: Set<String>] = [:]
-    /// The hosts that do not understand `HostHeartbeat`, each with the id of the process that did not.
-    var earlier: [String: UInt64] = [:]
     /// The disks that are still writing a layout that the host has forwarded.
     var learning: Set<ObjectIdentifier> = []
   }
@@ -70,7 +68,8 @@ package final class HostMembers: Sendable {
 
   var heartbeat: HostHeartbeat {
     HostHeartbeat(
-      layouts.hello, disks: state.withLock { $0.disks }.map(\.layouts.hello), settings: settings.note)
+      layouts.hello, disks: state.withLock { $0.disks }.map(\.layouts.hello), settings: settings.note,
+      levels: layouts.level.own)
   }
 
   /// Exchanges state among this host's own members, as heartbeats do among hosts. Returns the heartbeat with their
@@ -141,22 +140,16 @@ package final class HostMembers: Sendable {
 
   /// Records that all hosts were sent this heartbeat or a later one, and which hosts did not respond. A disk counts as
   /// silent if its host is silent or has not reported the disk.
-  func recordRound(with heartbeat: HostHeartbeat, _ cluster: Cluster, silent: [String], outdated: [String]) {
+  func recordRound(with heartbeat: HostHeartbeat, _ cluster: Cluster, silent: [String]) {
     let reported = state.withLock { $0.reported }
     let disks = (layouts.knownLayout?.members ?? []).filter {
       $0.diskNumber > 0 && (silent.contains($0.host) || reported[$0.host]?.contains($0.name) != true)
     }
     let (names, told) = (silent + disks.map(\.name), Set(heartbeat.all.map(\.process)))
     for entry in all where told.contains(entry.layouts.reports.processID) {
-      entry.layouts.recordRound(cluster, silent: names, outdated: outdated)
+      entry.layouts.recordRound(cluster, silent: names)
       guard entry.layouts !== layouts, entry.layouts.lacksAddress else { continue }
       _ = entry.backgroundTasks.submit(about: nil) { await entry.layouts.applyReloadedConfiguration() }
     }
-  }
-
-  /// The id of the host's process, if that process understands only the plain `Hello`.
-  subscript(earlierProcessOf host: String) -> UInt64? {
-    get { state.withLock { $0.earlier[host] } }
-    set { state.withLock { $0.earlier[host] = newValue } }
   }
 }

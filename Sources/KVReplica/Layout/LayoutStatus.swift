@@ -49,7 +49,6 @@ package struct LayoutStatus: Sendable {
       return LayoutProgress(text: LayoutReport.restoredPrefix + restoreWaitMessage, cause: .changeBlocked)
     case nil: break
     }
-    if let outdatedHosts { return outdatedHosts }
     if let name = peerReports.restoredNames.first {
       return LayoutProgress(
         text: "\(name) was restored from a backup and has not rejoined yet: "
@@ -141,13 +140,6 @@ package struct LayoutStatus: Sendable {
     (layouts.host ?? layouts).state.withLock { $0.missedSpread = (name, .after(.seconds(10))) }
   }
 
-  /// The report about the listed hosts that run release 0.1.0, or nil if there are none.
-  private var outdatedHosts: LayoutProgress? {
-    guard let names = layouts.state.withLock({ $0.asked?.outdated }), !names.isEmpty else { return nil }
-    let text = PeerWatch.outdatedHostsMessage(names)
-    return knownLayout == nil ? LayoutProgress(founding: text) : LayoutProgress(text: text, cause: .changeBlocked)
-  }
-
   /// The silent hosts that must respond before a restored disk can vote again.
   var silentHostsAfterRestore: [String] {
     guard let knownLayout else { return [] }
@@ -180,8 +172,9 @@ package struct LayoutStatus: Sendable {
     return layouts.state.withLock { $0.compared == desired }
   }
 
-  /// The reason why this node does not know the owners of keys yet, although it has a peer list. Nil if it knows them.
+  /// The reason why this node serves no keys, although it has a peer list. Nil if it serves them.
   package var reasonNotServing: String? {
+    if let reason = layouts.level.reasonToPause, !current.value.topology.isStandalone { return reason }
     if let twin = peerReports.cloneHostName {
       return "\(twin) has a copy of the data directory of \(current.value.configuration.nodeName)"
     }
@@ -190,7 +183,7 @@ package struct LayoutStatus: Sendable {
     let (isKnown, asked) = layouts.state.withLock { ($0.file.record.known != nil, $0.asked) }
     if isKnown || layouts.founding.servesAlone { return nil }
     guard let asked, asked.peers == peers else { return "the other nodes are being asked who answers for it" }
-    guard !asked.silent.isEmpty, asked.outdated.isEmpty else { return progress?.text ?? "there is no layout yet" }
+    guard !asked.silent.isEmpty else { return progress?.text ?? "there is no layout yet" }
     return "no node answers for keys yet: \(asked.silent.sorted().joined(separator: ", ")) gave no answer"
   }
 }

@@ -27,9 +27,8 @@ package final class LayoutStore: Sendable {
     package var unreadable = ErrorLogThrottle()
     /// The last host whose copy a write waited for in vain, and the time until which that is reported.
     var missedSpread: (host: String, end: Instant)?
-    /// The peer list whose nodes have all been contacted, the nodes that did not respond, and those among them that run
-    /// 0.1.0.
-    package var asked: (peers: [Peer], silent: [String], outdated: [String])?
+    /// The peer list whose nodes have all been contacted, and the nodes that did not respond.
+    package var asked: (peers: [Peer], silent: [String])?
     /// This host's desired members at the time when all other hosts were last asked for theirs.
     var compared: DesiredMembers?
     /// Whether the disk has kept the values of a backup, and has not compared them with the other owners' yet.
@@ -48,6 +47,7 @@ package final class LayoutStore: Sendable {
   var ownDisk: DiskID { store.disk }
   private let stranded: StrandedValues
   private let watch: PeerWatch
+  let level: ClusterLevel
   /// The layout store of the host's data directory, if this is an additional disk.
   let host: LayoutStore?
   /// The values from before the first layout that have not been imported into the cluster yet.
@@ -75,7 +75,7 @@ package final class LayoutStore: Sendable {
   /// layout store of the data directory.
   init(
     _ store: Store, _ current: CurrentCluster, _ stranded: StrandedValues, _ joining: PendingImports,
-    _ settings: SettingsExchange, _ watch: PeerWatch, logger: Logger, beside host: LayoutStore?
+    _ settings: SettingsExchange, _ watch: PeerWatch, _ level: ClusterLevel, logger: Logger, beside host: LayoutStore?
   )
     throws
   {
@@ -86,7 +86,7 @@ package final class LayoutStore: Sendable {
     }
     file.record.buildOwnerTables(like: host?.knownLayout)
     (self.store, self.host) = (store, host)
-    (self.current, self.watch) = (current, watch)
+    (self.current, self.watch, self.level) = (current, watch, level)
     (self.stranded, self.joining, self.settings) = (stranded, joining, settings)
     self.logger = logger
     if store.features.mayHaveVersions { settings.copy.noteVersions() }
@@ -192,12 +192,11 @@ package final class LayoutStore: Sendable {
     return !reportedAddresses(of: Set(lacking)).isEmpty
   }
 
-  /// Records that all nodes of the peer list have been contacted, and which did not respond. `silent` includes the
-  /// `outdated` nodes, which run 0.1.0.
-  package func recordRound(_ cluster: Cluster, silent: [String], outdated: [String] = []) {
+  /// Records that all nodes of the peer list have been contacted, and which did not respond.
+  package func recordRound(_ cluster: Cluster, silent: [String]) {
     watch.silentNames = Set(silent)
     let hasChanged = state.withLock { state in
-      defer { state.asked = (cluster.configuration.peers, silent, outdated) }
+      defer { state.asked = (cluster.configuration.peers, silent) }
       state.compared = cluster.desiredMembers
       return state.asked?.silent != silent
     }
@@ -254,10 +253,11 @@ package final class LayoutStore: Sendable {
     return reports.hasReportedLately { $0.host != host }
   }
 
-  /// Whether this disk may vote. It may not before the other hosts have had a chance to detect a restore, or if it is a
-  /// copy of another data directory.
+  /// Whether this disk may vote. It may not before the other hosts have had a chance to detect a restore, if it is a
+  /// copy of another data directory, or while an outdated host makes this one pause.
   package var mayVote: Bool {
     reasonNotVoting == nil && (Instant.now > initialContactDeadline || hasHeardFromPeers) && isReachableByPeers
+      && level.reasonToPause == nil
   }
 
   /// Whether the other hosts reach this process at the address that they have for this host.

@@ -13,7 +13,7 @@ struct Heartbeat: Worker {
   /// save.
   private static let savingInterval = Duration.seconds(30)
 
-  private typealias Reply = (name: String, PeerRequestHandler.HeartbeatResult)
+  private typealias Reply = (name: String, isHeard: Bool)
 
   package let layouts: LayoutStore
   let current: CurrentCluster
@@ -108,8 +108,6 @@ struct Heartbeat: Worker {
   }
 
   private func note(_ replies: [Reply], to heartbeat: HostHeartbeat, _ cluster: Cluster) {
-    peerRequests.host.recordRound(
-      with: heartbeat, cluster, silent: replies.filter { $0.1 != .heard }.map(\.0).sorted(),
-      outdated: replies.filter { $0.1 == .outdated }.map(\.0).sorted())
+    peerRequests.host.recordRound(with: heartbeat, cluster, silent: replies.filter { !$0.isHeard }.map(\.name).sorted())
   }
 }

@@ -97,7 +97,7 @@ struct LayoutProposer: Sendable {
   {
     let replies = await peerRequests.exchangeWithAll(current.value)
     let plan = layouts.plan
-    guard replies.allSatisfy({ $0.1 == .heard }), plan.foundingHosts.map(\.disk) == hosts.map(\.disk),
+    guard replies.allSatisfy(\.isHeard), plan.foundingHosts.map(\.disk) == hosts.map(\.disk),
       let list = plan.foundingMemberList(reusing: earlier)
     else { return nil }
     return Layout(first: list, of: cluster, proposal: ballot)

@@ -30,6 +30,17 @@ package final class PeerRequestHandler: LocalMember {
     sharedDigests = SharedDigests(coordinator.store)
   }
 
+  package var level: ClusterLevel { acceptors.peers.level }
+
+  /// Throws if a request comes from a host whose release is too old.
+  package func checkNotOutdated(_ mark: RelayMark, about subject: @autoclosure () -> String) throws(ExchangeError) {
+    guard let reason = level.reasonToRefuse(MemberName.host(of: mark.node)) else { return }
+    var failure = Failure(.unavailable, "\(subject()): \(reason)", outcome: WriteOutcome.none)
+    // The host was logged when it was found to be outdated.
+    failure.isLogged = true
+    throw .refused(failure)
+  }
+
   /// Decodes a message from the node that `mark` identifies, and returns the encoded response. A former node of the
   /// cluster is sent the layout, but its own report is ignored. `delete` deletes keys as a client's request would.
   nonisolated(nonsending) package func answer(
@@ -39,11 +50,15 @@ package final class PeerRequestHandler: LocalMember {
     do throws(ByteReader.Malformed) { request = try PeerRequest(message) } catch {
       throw .refused(Failure(.badRequest, "MESSAGE: it cannot be read: \(error)"))
     }
+    if let heartbeat = request.heartbeat, let peer = cluster.topology.peer(named: heartbeat.host.name) {
+      noteLevels(in: heartbeat, of: peer)
+    }
+    try checkNotOutdated(mark, about: "MESSAGE")
     if !cluster.mayBeNode(mark.node) {
-      guard let hello = request.hello, hello.cluster != nil, hello.cluster == layouts.hello.cluster else {
+      guard let hello = request.heartbeat?.host, hello.cluster != nil, hello.cluster == layouts.hello.cluster else {
         throw .refused(Failure(.forbidden, "MESSAGE: only nodes of this cluster may ask that"))
       }
-      return answer(to: request, from: hello).bytes
+      return answer(to: hello).bytes
     }
     if request.isAboutValues, let failure = cluster.topology.disagreement(with: mark, about: "MESSAGE") {
       throw .refused(failure)
@@ -82,10 +97,7 @@ package final class PeerRequestHandler: LocalMember {
   nonisolated(nonsending) package func handle(_ request: PeerRequest) async -> PeerResponse? {
     switch request {
     case .heartbeat(let heartbeat):
-      return answer(to: request, from: heartbeat.host, remembered: receiveHeartbeat(heartbeat))
-    case .hello(let hello):
-      return answer(
-        to: request, from: hello, remembered: receiveHeartbeat(HostHeartbeat(hello, level: .withPlainHello)))
+      return answer(to: heartbeat.host, remembered: receiveHeartbeat(heartbeat))
     case .prepareLayout(let ballot):
       return await layouts.voter.prepare(ballot).map { .layout($0, layouts.hello.disk) }
     case .renewLayout(let request):

@@ -102,11 +102,8 @@ struct SpeedWatch: Worker {
     let members = Set(cluster.topology.layout?.members.filter { $0.name == peer.name }.map(\.member) ?? [])
     var count = host.pendingRepairCount(besideSlow: members)
     count += slow.state.withLock { $0.unanswered.count(at: members) }
-    switch await peers.reply(to: .slow(note), of: peer, cluster) {
-    case .answer(.backlog(let theirs)): count += Int(theirs)
-    case .notUnderstood: break
-    case .answer, .silence: return
-    }
+    guard case .backlog(let theirs)? = await peers.ask(.slow(note), of: peer, cluster) else { return }
+    count += Int(theirs)
     slow.state.withLock { [count] in $0.trends[peer.name, default: BacklogTrend()].record(count, at: .now) }
   }
 }

@@ -98,9 +98,8 @@ extension PeerClient {
     on requests: [BatchedDiskRequest], at host: Peer, _ cluster: Cluster
   ) async -> [BatchedDiskResponse.Vote]? {
     let began = Instant.now
-    let reply = await reply(to: .disks(requests), of: host, cluster)
-    if case .notUnderstood = reply { return requests.map { _ in .late } }
-    guard case .answer(.disks(let answers)) = reply, answers.count == requests.count else { return nil }
+    guard case .disks(let answers)? = await ask(.disks(requests), of: host, cluster), answers.count == requests.count
+    else { return nil }
     let transit = max(Instant.now.since(began) - .microseconds(answers.lazy.map(\.microseconds).max() ?? 0), .zero)
     slow.note(.answer, of: host, waited: transit)
     for (request, answer) in zip(requests, answers) {
@@ -135,11 +134,9 @@ extension PeerClient {
     if votes.count == 1 { return [BatchedDiskResponse.Vote(await ask(votes[0].unbatched, of: disk, cluster))] }
     let reads = votes.compactMap { if case .read(let request) = $0 { request } else { nil } }
     let others = votes.compactMap { if case .register(let request) = $0 { request } else { nil } }
-    switch await reply(to: others.isEmpty ? .reads(reads) : .registers(others), of: disk, cluster) {
-    case .answer(.reads(let answers)): return answers.map { .key($0) }
-    case .answer, .silence: return nil
-    case .notUnderstood: return votes.map { _ in .late }
-    }
+    let answer = await ask(others.isEmpty ? .reads(reads) : .registers(others), of: disk, cluster)
+    guard case .reads(let answers)? = answer else { return nil }
+    return answers.map { .key($0) }
   }
 
   private func requestUnbatchedVote(

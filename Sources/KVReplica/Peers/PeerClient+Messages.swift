@@ -11,10 +11,16 @@ extension PeerClient {
   nonisolated(nonsending) package func ask(_ request: PeerRequest, of peer: Peer, _ cluster: Cluster) async
     -> PeerResponse?
   {
-    switch await reply(to: request, of: peer, cluster) {
-    case .answer(let answer): answer
-    case .notUnderstood, .silence: nil
+    var link = PeerLink(peers: self, peer: peer, limits: cluster.limits, subject: "MESSAGE", isBackground: true)
+    link.reachesOutdatedHosts = request.heartbeat != nil
+    let began = Instant.now
+    let answer =
+      link.isLocal && request.isForReplica
+      ? await call(request, link, within: request.timeout(cluster.limits)) : await send(request, link, cluster)
+    if let answer, let (measure, byteCount) = request.measure(of: answer) {
+      slow.note(measure, of: peer, waited: Instant.now.since(began), byteCount: byteCount)
     }
+    return answer
   }
 
   /// Sends a message to a member's disk. Returns nil if there is no usable response.
@@ -26,42 +32,26 @@ extension PeerClient {
   }
 
   /// Returns those of a node's uploads for which it may still run a round. A host that does not respond is assumed to
-  /// have none in progress, and a host whose release cannot report them is assumed to have all.
+  /// have none in progress.
   func inProgress(_ uploads: [BlobID], at peer: Peer, _ cluster: Cluster) async -> [BlobID] {
     var found: [BlobID] = []
     for start in stride(from: 0, to: uploads.count, by: BlobID.listedMax) {
-      switch await reply(to: .uploads(Array(uploads[start...].prefix(BlobID.listedMax))), of: peer, cluster) {
-      case .answer(.uploads(let named)): found += named
-      case .notUnderstood: return uploads
-      case .answer, .silence: return found
-      }
+      let batch = Array(uploads[start...].prefix(BlobID.listedMax))
+      guard case .uploads(let named)? = await ask(.uploads(batch), of: peer, cluster) else { break }
+      found += named
     }
     return found
   }
 
-  nonisolated(nonsending) func reply(to request: PeerRequest, of peer: Peer, _ cluster: Cluster) async -> NodeReply {
-    let link = PeerLink(peers: self, peer: peer, limits: cluster.limits, subject: "MESSAGE", isBackground: true)
-    let began = Instant.now
-    let reply =
-      link.isLocal && request.isForReplica
-      ? await call(request, link, within: request.timeout(cluster.limits)) : await send(request, link, cluster)
-    if case .answer(let answer) = reply, let (measure, byteCount) = request.measure(of: answer) {
-      slow.note(measure, of: peer, waited: Instant.now.since(began), byteCount: byteCount)
-    }
-    return reply
-  }
-
   nonisolated(nonsending) private func call(_ request: PeerRequest, _ link: PeerLink, within timeout: Duration?) async
-    -> NodeReply
+    -> PeerResponse?
   {
-    guard let handler = calls.handler(link.peer.diskNumber),
-      let answer = try? await link.call(within: timeout, { await handler.handle(request) })
-    else { return .silence }
-    return .answer(answer)
+    guard let handler = calls.handler(link.peer.diskNumber) else { return nil }
+    return (try? await link.call(within: timeout) { await handler.handle(request) }) ?? nil
   }
 
   nonisolated(nonsending) private func send(_ request: PeerRequest, _ link: PeerLink, _ cluster: Cluster) async
-    -> NodeReply
+    -> PeerResponse?
   {
     let (body, peer) = (request.bytes, link.peer)
     let head = messageHead(body, to: peer, cluster)
@@ -72,20 +62,29 @@ extension PeerClient {
       answer = try await link.text(head, body, bytesMax: PeerResponse.writtenBytesMax, over: connection)
       metrics.recordReachability(of: peer.name, true)
       watch.recordMembershipResponse(peer, refusal: nil)
-      if request.hello != nil { watch.noteHeartbeat(peer, failure: nil) }
+      if request.heartbeat != nil { watch.noteHeartbeat(peer, failure: nil) }
     } catch {
-      guard case .refused(let failure) = error else { return .silence }
+      guard case .refused(let failure) = error else { return nil }
       if failure.peerCause == .accessDenied {
         watch.recordMembershipResponse(peer, refusal: failure.reason(about: link.subject))
       }
-      if failure.showsLack(of: request.feature) { return .notUnderstood }
-      if request.hello != nil { watch.noteHeartbeat(peer, failure: failure.reason(about: link.subject)) }
-      return .silence
+      if request.heartbeat != nil { noteFailedHeartbeat(to: peer, failure, about: link.subject) }
+      return nil
     }
-    do throws(ByteReader.Malformed) { return .answer(try PeerResponse(answer)) } catch {
+    do throws(ByteReader.Malformed) { return try PeerResponse(answer) } catch {
       link.count(.malformed)
-      return .silence
+      return nil
     }
+  }
+
+  private func noteFailedHeartbeat(to peer: Peer, _ failure: Failure, about subject: String) {
+    // A host that does not know the heartbeat is too old to state a level.
+    if failure.kind == .methodNotAllowed || failure.kind == .badRequest {
+      level.note(LevelAgreement.Report(HostLevels(supported: .unstated), cluster: nil), of: peer.host)
+      return watch.noteHeartbeat(peer, failure: nil)
+    }
+    level.noteSilence(of: peer.host)
+    watch.noteHeartbeat(peer, failure: failure.reason(about: subject))
   }
 
   /// Delegates a write to another node. The write is sent only after the node has confirmed that it is listening,
@@ -153,25 +152,15 @@ extension PeerClient {
 }
 
 extension PeerRequest {
-  /// The protocol feature that a host needs to understand this message. Messages without a fallback report `.layouts`.
-  fileprivate var feature: ProtocolLevel.Feature {
-    switch self {
-    case .uploads: .stagingQuestions
-    case .registers: .voteBatches
-    case .disks: .hostBatches
-    case .slow: .slownessNotes
-    case .heartbeat: .disks
-    case .settings, .tokenUses: .settings
-    default: .layouts
-    }
-  }
+  /// The sender's state, if this message is a heartbeat.
+  var heartbeat: HostHeartbeat? { if case .heartbeat(let heartbeat) = self { heartbeat } else { nil } }
 
   /// Returns the speed measure that this response's latency samples, and the number of bytes involved. Returns nil if
   /// the latency depends too much on other factors.
   fileprivate func measure(of answer: PeerResponse) -> (SpeedMeasure, byteCount: Int)? {
     let vote: KeyRequest?
     switch (self, answer) {
-    case (.hello, _), (.heartbeat, _), (.reads, _): return (.answer, 0)
+    case (.heartbeat, _), (.reads, _): return (.answer, 0)
     case (.register, .register(let vote, _)) where [.lacksBytes, .unable, .full].contains(vote): return nil
     case (.register(let request), .register): vote = request
     case (.registers(let requests), _): vote = requests.first
@@ -207,14 +196,6 @@ extension PeerRequest {
     default: false
     }
   }
-}
-
-/// The result of sending a message to another node.
-enum NodeReply: Sendable {
-  case answer(PeerResponse)
-  /// The node runs a release that does not know this message.
-  case notUnderstood
-  case silence
 }
 
 /// The result of delegating a write to another node.

@@ -13,6 +13,7 @@ package final class PeerClient: Sendable {
   package let local: LocalPort
   package let calls: LocalCalls
   package let watch: PeerWatch
+  package let level: ClusterLevel
   package let slow: SlowPeers
   /// Returns the `MemberName` of the disk that sends the requests.
   private let ownName: @Sendable () -> String
@@ -39,7 +40,8 @@ package final class PeerClient: Sendable {
     Stream
 
   package init(
-    watch: PeerWatch, names: PeerAddressResolver, metrics: Metrics, backgroundTasks: BackgroundTasks,
+    watch: PeerWatch, level: ClusterLevel = ClusterLevel(), names: PeerAddressResolver, metrics: Metrics,
+    backgroundTasks: BackgroundTasks,
     secret: @escaping @Sendable () -> ClusterSecret? = { nil },
     tls: @escaping @Sendable () -> TLSContext? = { nil }, dial: @escaping Dialer = Stream.connect,
     ownName: @escaping @Sendable () -> String = { "" }, localHandlers: @escaping LocalCalls.Handlers = { _ in nil },
@@ -51,7 +53,7 @@ package final class PeerClient: Sendable {
     handshakes = host?.handshakes ?? HandshakeTurns()
     calls = host?.calls ?? LocalCalls(backgroundTasks, handlers: localHandlers)
     (self.secret, self.tls, self.dial, self.topology) = (secret, tls, dial, topology)
-    self.watch = watch
+    (self.watch, self.level) = (watch, level)
     self.names = names
     self.metrics = metrics
     self.backgroundTasks = backgroundTasks
@@ -64,7 +66,8 @@ package final class PeerClient: Sendable {
   /// other hosts.
   package func forDisk(_ name: @escaping @Sendable () -> String, backgroundTasks: BackgroundTasks) -> PeerClient {
     PeerClient(
-      watch: watch, names: names, metrics: metrics, backgroundTasks: backgroundTasks, secret: secret, tls: tls,
+      watch: watch, level: level, names: names, metrics: metrics, backgroundTasks: backgroundTasks, secret: secret,
+      tls: tls,
       dial: dial, ownName: name, topology: topology, beside: self)
   }
 
@@ -88,6 +91,8 @@ package struct PeerTextRequest: Sendable {
   package let subject: String
   package let head: HTTPRequestHead
   package let answerBytesMax: Int
+  /// Whether the request is sent even to a host whose release is too old.
+  package var reachesOutdatedHosts = false
 
   package init(subject: String, head: HTTPRequestHead, answerBytesMax: Int) {
     (self.subject, self.head, self.answerBytesMax) = (subject, head, answerBytesMax)
@@ -112,7 +117,8 @@ extension PeerClient: PeerTextClient {
   package func isSlow(_ name: String) -> Bool { slow.isSlow(name) }
 
   package func ask(_ request: PeerTextRequest, of peer: Peer, _ limits: Limits) async throws(ExchangeError) -> [UInt8] {
-    let link = PeerLink(peers: self, peer: peer, limits: limits, subject: request.subject)
+    var link = PeerLink(peers: self, peer: peer, limits: limits, subject: request.subject)
+    link.reachesOutdatedHosts = request.reachesOutdatedHosts
     return try await link.text(request.head, bytesMax: request.answerBytesMax)
   }
 

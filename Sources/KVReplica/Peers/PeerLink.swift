@@ -15,6 +15,8 @@ package struct PeerLink: Sendable {
   /// Whether this is a background request rather than a client's. Its failure affects the peer's health, but is not
   /// counted as a failed request.
   package var isBackground = false
+  /// Whether the request is sent even to a host whose release is too old, as heartbeats are.
+  var reachesOutdatedHosts = false
   package let isLocal: Bool
 
   package init(peers: PeerClient, peer: Peer, limits: Limits, subject: String, isBackground: Bool = false) {
@@ -50,7 +52,8 @@ package struct PeerLink: Sendable {
   }
 
   func checkNotSuspect() throws(ExchangeError) {
-    if let obstacle = peers.watch.reasonNotToSend(to: peer, isBackground: isBackground) {
+    let outdated = reachesOutdatedHosts ? nil : peers.level.reasonToRefuse(peer.host)
+    if let obstacle = outdated ?? peers.watch.reasonNotToSend(to: peer) {
       throw recordFailure(.suspect, Failure(.unavailable, "\(subject): \(obstacle)"))
     }
   }

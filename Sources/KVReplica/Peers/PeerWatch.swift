@@ -23,8 +23,6 @@ package final class PeerWatch: Sendable {
     var refusals: [PeerAddress: String] = [:]
     /// When heartbeats to each host began to fail, and the latest reason.
     var outages: [PeerAddress: (since: Instant, reason: String)] = [:]
-    /// The protocol level in each host's last heartbeat.
-    var levels: [PeerAddress: ProtocolLevel] = [:]
     /// When a request to each disk last got no response. The entry is removed by the next response.
     var failures: [Disk: Instant] = [:]
     /// The hosts and disks that were missing in the last round of heartbeats.
@@ -40,43 +38,13 @@ package final class PeerWatch: Sendable {
   package init(logger: Logger) { self.logger = logger }
 
   /// Returns the reason why a request to the node must fail at once, or nil if it may be sent.
-  ///
-  /// A node that runs 0.1.0 gets no client requests, because it would decide alone, by its own list. Background
-  /// requests detect when it has been upgraded.
-  func reasonNotToSend(to peer: Peer, isBackground: Bool) -> String? {
+  func reasonNotToSend(to peer: Peer) -> String? {
     state.withLock { state in
-      if !isBackground, state.levels[peer.address]?.has(.layouts) == false {
-        return Self.outdatedHostsMessage([peer.name])
-      }
       // Heartbeats detect when a host is back, so its disks need not each delay requests meanwhile.
       let ofHost = peer.diskNumber > 0 ? state.suspicions[Disk(hostOf: peer)]?.verdictWithoutProbe : nil
       let verdict = ofHost ?? state.suspicions[Disk(peer), default: PeerSuspicion()].admitRequest(at: .now)
       guard case .failFast(let reason) = verdict else { return nil }
       return "\(peer) does not react: \(reason)"
-    }
-  }
-
-  /// Returns the text that the log, the status and errors use for hosts that run 0.1.0.
-  static func outdatedHostsMessage(_ names: [String]) -> String {
-    "\(names.joined(separator: ", ")) \(names.count == 1 ? "runs" : "run") 0.1.0 and must be upgraded; "
-      + "this version does not serve beside 0.1.0"
-  }
-
-  /// Returns whether a host's last heartbeat showed that it lacks a feature.
-  package func lacks(_ feature: ProtocolLevel.Feature, _ peer: Peer) -> Bool {
-    state.withLock { $0.levels[peer.address]?.has(feature) == false }
-  }
-
-  /// Returns whether a host's last heartbeat showed that it has a feature.
-  package func has(_ feature: ProtocolLevel.Feature, _ peer: Peer) -> Bool {
-    state.withLock { $0.levels[peer.address]?.has(feature) == true }
-  }
-
-  /// Records a node's protocol level after it has sent, answered or refused a heartbeat.
-  func note(_ level: ProtocolLevel, of peer: Peer) {
-    let isNews = state.withLock { $0.levels.updateValue(level, forKey: peer.address) != level }
-    if isNews, !level.has(.layouts) {
-      logger.error("\(Self.outdatedHostsMessage([peer.name]))", metadata: ["peer": "\(peer.name)"])
     }
   }
 
@@ -151,6 +119,6 @@ package final class PeerWatch: Sendable {
       metadata: ["peer": "\(peer.name)"])
   }
 
-  /// Discards the recorded state, except for protocol levels and silent names. Called when the peer list changes.
-  package func clear() { state.withLock { $0 = State(levels: $0.levels, silentNames: $0.silentNames) } }
+  /// Discards the recorded state, except for the silent names. Called when the peer list changes.
+  package func clear() { state.withLock { $0 = State(silentNames: $0.silentNames) } }
 }

@@ -133,15 +133,13 @@ package final class SettingsExchange: Sendable {
   /// This host's settings stamp and clock, as it reports them to other hosts.
   var note: SettingsNote { SettingsNote(stamp: copy.version.stamp, clockNanoseconds: Instant.wallNanoseconds) }
 
-  /// Records a report from a host of this cluster. `askedAt` is set if the report is a response. `note` is nil for an
-  /// earlier release.
-  func record(_ note: SettingsNote?, of host: String, askedAt: Instant?) {
-    let own = copy.version.stamp
-    let reported = note?.stamp ?? own
+  /// Records a report from a host of this cluster. `askedAt` is set if the report is a response.
+  func record(_ note: SettingsNote, of host: String, askedAt: Instant?) {
+    let (own, reported) = (copy.version.stamp, note.stamp)
     update { state in
       guard let view = state.view, view.otherNames.contains(host) else { return }
-      if let note { state.clocks.note(note.clockNanoseconds, of: host, at: .now) }
-      if let note, let askedAt {
+      state.clocks.note(note.clockNanoseconds, of: host, at: .now)
+      if let askedAt {
         state.clocks.noteAnswer(
           note.clockNanoseconds, of: host, askedAt: askedAt, own: Instant.wallNanoseconds, at: .now)
       }
@@ -207,18 +205,13 @@ package final class SettingsExchange: Sendable {
     return copy.version.stamp < stamp && storingHosts.includesOwn ? stamp : nil
   }
 
-  /// Exchanges settings with a host. Returns false unless it responded and supports settings.
+  /// Exchanges settings with a host. Returns whether it responded.
   private func ask(_ request: SettingsNote, of peer: Peer, _ cluster: Cluster) async -> Bool {
     let askedAt = Instant.now
-    switch await peers.reply(to: .settings(request), of: peer, cluster) {
-    case .answer(.settings(let note)):
-      if let version = note.version, storingHosts.others.contains(peer.name) { await copy.adopt(version) }
-      record(note, of: peer.name, askedAt: askedAt)
-      return true
-    case .notUnderstood: record(nil, of: peer.name, askedAt: askedAt)
-    case .answer, .silence: break
-    }
-    return false
+    guard case .settings(let note)? = await peers.ask(.settings(request), of: peer, cluster) else { return false }
+    if let version = note.version, storingHosts.others.contains(peer.name) { await copy.adopt(version) }
+    record(note, of: peer.name, askedAt: askedAt)
+    return true
   }
 
   @discardableResult

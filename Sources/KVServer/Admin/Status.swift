@@ -59,6 +59,9 @@ struct OwnStatus: Sendable {
         filling: store.reserve.availableBytes(in: space), cluster.topology)
     }
     (status.backupAgeSeconds, status.backupTarget) = (backups.ageSeconds, backups.target)
+    if let level = notices.level {
+      (status.level, status.clusterLevel) = (level.own.supported, level.inForce(cluster.topology))
+    }
     status.isManaged = cluster.configuration.isManaged
     let sites = notices.rules?.secondSites ?? []
     (status.followedPrefixesText, status.completeUpToMilliseconds) = (sites.summary, sites.completeUpToMilliseconds)
@@ -152,9 +155,10 @@ struct ClusterStatus: Sendable {
   }
 
   private func entry(of peer: Peer, _ cluster: Cluster) async -> Entry {
-    let request = PeerTextRequest(
+    var request = PeerTextRequest(
       subject: "STATUS", head: StatusRequest.head(to: peer, mark: cluster.topology.relayMark),
       answerBytesMax: NodeStatus.bytesMax)
+    request.reachesOutdatedHosts = true
     var limits = cluster.limits
     limits.idleTimeout = min(limits.idleTimeout, Self.answerTimeout)
     do throws(ExchangeError) {

@@ -12,8 +12,11 @@ struct Notices: Sendable {
   /// The state of the values that the host stored before it joined a cluster.
   var joining = PendingImports()
   var incomplete = IncompleteValues()
-  /// Returns whether the store is healthy. In an unhealthy store, a failed index is only a consequence and is not
-  /// reported.
+  var levelFailure = LevelFailure()
+  /// The host's levels; nil for one of the disks of `Disks=`.
+  var level: ClusterLevel?
+  /// Returns whether the store is healthy. In an unhealthy store, a failed index or an unrecorded level is
+  /// only a consequence and is not reported.
   var isHealthy: @Sendable () -> Bool = { true }
   /// Returns the problems with the TLS certificate.
   var certificate: @Sendable () -> [Problem] = { [] }
@@ -60,6 +63,8 @@ struct Notices: Sendable {
     let found: [Problem?] = [
       configuration.refusal.map { Problem(.configurationRefused, "configuration refused at \($0.time): \($0.reason)") },
       configuration.change?.problem,
+      level?.problem,
+      isHealthy() ? levelFailure.problem : nil,
       peerRefusalProblem,
       refusedConnections(),
       store.mountNotice.map { Problem(.slowMount, $0) },

@@ -252,13 +252,26 @@ final class ConnectionServer: Sendable {
       // A node that connected before a reload retries on a new connection, and then presents its current certificate.
       throw certificate.isOutdated(client.body.stream) ? .broken(reason: doubt.message) : .refused(doubt)
     }
-    // Members of the cluster may make requests that no client may make.
-    if mark != nil { return .fully }
+    if let mark {
+      if request.isAboutData { try requests.peerRequests.checkNotOutdated(mark, about: request.subject) }
+      // Members of the cluster may make requests that no client may make.
+      return .fully
+    }
     if let failure = request.nodeOnlyRefusal { throw .refused(failure) }
     try await access.check(request, from: caller, at: client, cluster)
     try cluster.checkFollowing(request, from: caller)
     guard let need = request.requiredPermission else { return .fully }
     if access.dependsOnRules([need], caller, at: client, cluster) { client.restrictResponseToPublic() }
     return access.allowsOnlyCreating(need, to: caller, at: client, cluster) ? .onlyCreating : .fully
+  }
+}
+
+extension Request {
+  /// False for the requests that an outdated host may make, and for messages, which are checked once they are decoded.
+  fileprivate var isAboutData: Bool {
+    switch self {
+    case .node, .message: false
+    case .value, .upload, .list, .settings, .versions: true
+    }
   }
 }

@@ -32,6 +32,7 @@ package final class Node: Sendable {
   /// - Parameters:
   ///   - configuration: The validated configuration.
   ///   - version: The version string of this build.
+  ///   - level: The level that the node states. Simulations pass that of another release.
   ///   - openFilesMax: The process's limit on open descriptors.
   ///   - logger: The destination of all log messages. It must not block.
   ///   - droppedLogLines: Returns the number of lines that the logger has dropped.
@@ -40,13 +41,14 @@ package final class Node: Sendable {
   ///   - diskSystem: Finds the disks of `Disks=`.
   ///   - dial: Opens connections to other nodes.
   package init(
-    _ configuration: Configuration, version: String, openFilesMax: Int, logger: Logger,
+    _ configuration: Configuration, version: String, level: ProtocolLevel = .current, openFilesMax: Int,
+    logger: Logger,
     droppedLogLines: @escaping @Sendable () -> Int = { 0 }, stateDirectory: String? = nil, executors: Executors? = nil,
     diskSystem: DiskSystem = DiskSystem(),
     dial: @escaping PeerClient.Dialer = Stream.connect
   ) throws {
     let parts = try NodeParts(
-      configuration, version: version, DescriptorBudget(openFilesMax: openFilesMax), logger,
+      configuration, version: version, level: level, DescriptorBudget(openFilesMax: openFilesMax), logger,
       stateDirectory: stateDirectory, executors ?? Executors(), dial: dial)
     self.parts = parts
     let (files, notices) = (parts.makeValueService(), parts.makeNotices())

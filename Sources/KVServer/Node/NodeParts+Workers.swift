@@ -124,6 +124,12 @@ extension NodeParts {
       (disk, joiningWorker),
       (disk, ReadRetries(store: store, health: health)),
       (disk, HorizonKeeper(votes: store.votes, logger: logger)),
+      (
+        disk,
+        LevelKeeper(
+          store: store, level: peers.level, current: current, failure: levelFailure, logger: logger,
+          events: [peers.level.changes, layoutChanges])
+      ),
       (disk, SumsKeeper(sums: PrefixSums(store.indexer), settings: replica.settings.copy)),
       (disk, GrowthKeeper(store: store, record: growth)),
       (disk, BackupWatch(store: store, path: dataPath, record: backups, pace: pace)),

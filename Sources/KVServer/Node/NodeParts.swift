@@ -1,3 +1,4 @@
+import KVCluster
 import KVCore
 import KVDialect
 import KVLinux
@@ -35,15 +36,15 @@ struct NodeParts: Sendable {
   let incomplete: IncompleteValues
   let growth = GrowthRecord()
   let backups = BackupRecord()
+  let levelFailure = LevelFailure()
   let lastCheck: LastCheck
   let history: RecentMetrics
   let ruleNotices: RuleNotices
 
   /// Opens the store and reads the layout. `Node.init` explains the parameters.
   init(
-    _ configuration: Configuration, version: String, _ budget: DescriptorBudget, _ logger: Logger,
-    stateDirectory: String?,
-    _ executors: Executors, dial: @escaping PeerClient.Dialer
+    _ configuration: Configuration, version: String, level: ProtocolLevel, _ budget: DescriptorBudget,
+    _ logger: Logger, stateDirectory: String?, _ executors: Executors, dial: @escaping PeerClient.Dialer
   ) throws {
     (self.version, self.logger, self.executors, self.budget) = (version, logger, executors, budget)
     (dataPath, self.stateDirectory, metrics, pipes) = (
@@ -56,7 +57,9 @@ struct NodeParts: Sendable {
     let disks = DiskSet()
     (self.current, self.certificate, self.disks) = (current, certificate, disks)
     peers = PeerClient(
-      watch: PeerWatch(logger: logger), names: PeerAddressResolver(threads: executors.externalCalls), metrics: metrics,
+      watch: PeerWatch(logger: logger),
+      level: ClusterLevel(HostLevels(supported: level, record: store.features.levels), logger: logger),
+      names: PeerAddressResolver(threads: executors.externalCalls), metrics: metrics,
       backgroundTasks: Self.makeBackgroundTasks(executors, current),
       secret: { current.value.configuration.cluster.secret }, tls: { certificate.peerContext }, dial: dial,
       ownName: { current.value.configuration.nodeName }, localHandlers: { disks[$0]?.peerRequests },
@@ -162,7 +165,7 @@ struct NodeParts: Sendable {
   func makeNotices() -> Notices {
     Notices(
       configuration: configurationRecord, store: store, stranded: stranded, joining: joining, incomplete: incomplete,
-      isHealthy: { [health] in health.verdict == .healthy },
+      levelFailure: levelFailure, level: peers.level, isHealthy: { [health] in health.verdict == .healthy },
       certificate: { [certificate] in certificate.problems },
       peerRefusals: { [current, peers] in
         current.value.topology.otherPeers.compactMap { peer in
@@ -184,7 +187,7 @@ struct NodeParts: Sendable {
   func makeDiskNotices() -> Notices {
     Notices(
       configuration: configurationRecord, store: store, stranded: stranded, joining: joining, incomplete: incomplete,
-      isHealthy: { [health] in health.verdict == .healthy },
+      levelFailure: levelFailure, isHealthy: { [health] in health.verdict == .healthy },
       progress: { [layouts = replica.layouts] in layouts.status.ownProgress },
       slowness: { [peers, current] in peers.slow.problems(ofDisk: current.value.configuration.nodeName) },
       recovery: { [layouts = replica.layouts] in layouts.moves.stalls })

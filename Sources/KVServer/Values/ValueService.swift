@@ -117,6 +117,9 @@ final class ValueService: Sendable {
   private func checkKnowsOwners(_ cluster: Cluster, about subject: @autoclosure () -> String) throws(ExchangeError)
     -> Bool
   {
+    if let reason = relay.peers.level.reasonToPause, !cluster.topology.isStandalone {
+      throw .refused(Failure(.unavailable, "\(subject()): \(reason)", outcome: WriteOutcome.none))
+    }
     let mayBeUnknown =
       reports.cloneHostName != nil || cluster.topology.layoutVersion == nil && !cluster.configuration.peers.isEmpty
     if mayBeUnknown, let reason = layoutStatus.reasonNotServing {

@@ -4,14 +4,6 @@ import KVLinux
 
 /// An open and locked data directory, with handles for its main subdirectories.
 package final class DataDirectory: Sendable {
-  /// The content of the `format` file for a store with only plain values.
-  package static let format = "kvnode 1\n"
-  /// The content of `format` while files may be compressed. Releases that cannot read such files refuse the directory.
-  static let packedFormat = "kvnode 2\n"
-  /// The permanent content of `format` once keys may have versions. It also allows compressed files.
-  static let versionsFormat = "kvnode 3\n"
-  private static let formatBytesMax = 64
-
   package let root: Directory
   package let values: Directory
   package let staging: Directory
@@ -142,8 +134,8 @@ package final class DataDirectory: Sendable {
   private static func checkOrCreateFormat(_ path: String, _ root: borrowing Directory) throws(StoreOpenError) {
     let found: [UInt8]?
     do throws(SystemError) {
-      found = try root.contents(of: StoreName.format, bytesMax: formatBytesMax)
-      if found == nil { try root.replaceFile(StoreName.format, by: StoreName.newFormat, Array(format.utf8)) }
+      found = try root.contents(of: StoreName.format, bytesMax: StoreFormat.bytesMax)
+      if found == nil { try root.replaceFile(StoreName.format, by: StoreName.newFormat, StoreFormat().bytes) }
     } catch {
       throw .unusable(path: path, error)
     }
@@ -151,33 +143,17 @@ package final class DataDirectory: Sendable {
   }
 
   private static func check(format found: [UInt8], _ path: String) throws(StoreOpenError) {
-    if [format, packedFormat, versionsFormat].contains(where: { $0.utf8.elementsEqual(found) }) { return }
-    let expected = "\(format.dropLast())', '\(packedFormat.dropLast())' or '\(versionsFormat.dropLast())"
-    throw .unknownFormat(path: path, found: PrintableText.escape(found), expected: expected)
-  }
-
-  /// Returns whether the format of a data directory allows compressed files.
-  package static func allowsPacked(_ root: borrowing Directory) throws(SystemError) -> Bool {
-    let found = try root.contents(of: StoreName.format, bytesMax: formatBytesMax)
-    return found == Array(packedFormat.utf8) || found == Array(versionsFormat.utf8)
-  }
-
-  static func allowsVersions(_ root: borrowing Directory) throws(SystemError) -> Bool {
-    try root.contents(of: StoreName.format, bytesMax: formatBytesMax) == Array(versionsFormat.utf8)
-  }
-
-  /// Runs a change of the `format` file under a lock, because both the node and `kvctl compress` write that file.
-  static func changingFormat(in root: borrowing Directory, _ change: () throws(SystemError) -> Void) throws(SystemError)
-  {
-    guard let values = try root.directory(StoreName.values) else { throw .absent(call: "openat") }
-    guard try values.withExclusiveLock(change) != nil else { throw .locked }
+    guard let format = StoreFormat(parsing: found) else {
+      throw .unknownFormat(path: path, found: PrintableText.escape(found))
+    }
+    guard format.levels.store <= .current else { throw .laterLevel(path: path, format.levels.store) }
   }
 
   /// Throws unless the directory already holds a store in a known format. Creates nothing.
   package static func checkFormat(of root: borrowing Directory, _ path: String) throws(StoreOpenError) {
     let found: [UInt8]?
     do throws(SystemError) {
-      found = try root.contents(of: StoreName.format, bytesMax: formatBytesMax)
+      found = try root.contents(of: StoreName.format, bytesMax: StoreFormat.bytesMax)
     } catch {
       throw .unusable(path: path, error)
     }
@@ -220,7 +196,9 @@ package enum StoreOpenError: Error, Sendable, CustomStringConvertible {
   case beingRepaired(path: String)
   case beingPacked(path: String)
   case noStore(path: String)
-  case unknownFormat(path: String, found: String, expected: String)
+  case unknownFormat(path: String, found: String)
+  /// A later release has recorded its level in the store.
+  case laterLevel(path: String, ProtocolLevel)
   case withoutAttributes(path: String)
   case unknownIdentifier(path: String, found: String)
   case unknownNode(path: String, found: String)
@@ -242,7 +220,7 @@ package enum StoreOpenError: Error, Sendable, CustomStringConvertible {
     case .unusable(_, let error), .stateUnusable(_, let error): error.needsAdministrator
     // These errors are temporary: they end when the other process does.
     case .inUse, .beingRepaired, .beingPacked: false
-    case .noStore, .unknownFormat, .withoutAttributes, .unknownIdentifier, .unknownNode, .vanished, .replaced,
+    case .noStore, .unknownFormat, .laterLevel, .withoutAttributes, .unknownIdentifier, .unknownNode, .vanished, .replaced,
       .older, .copied, .unknownMarker, .unknownProgress:
       true
     }
@@ -258,8 +236,10 @@ package enum StoreOpenError: Error, Sendable, CustomStringConvertible {
     case .beingRepaired(let path): "data directory \(path): another check is repairing it"
     case .beingPacked(let path): "data directory \(path): another kvctl compress is at work in it"
     case .noStore(let path): "data directory \(path): holds no store of kvnode's: it has no file 'format'"
-    case .unknownFormat(let path, let found, let expected):
-      "data directory \(path): its file 'format' says '\(found)', expected '\(expected)'"
+    case .unknownFormat(let path, let found):
+      "data directory \(path): its file 'format' says '\(found)', which release \(Version.current) does not know"
+    case .laterLevel(let path, let level):
+      "data directory \(path): a later release (level \(level)) has upgraded it, and there is no downgrade; install that release"
     case .withoutAttributes(let path):
       "data directory \(path): its file system has no user extended attributes (xattr(7)), which kvnode needs"
     case .unknownIdentifier(let path, let found):

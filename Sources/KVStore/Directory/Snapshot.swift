@@ -131,8 +131,7 @@ package struct Snapshot: ~Copyable, Sendable {
   /// Links the old versions that were created during the first pass, and returns their number. If a key is replaced
   /// after its directory was read, the first pass links the new version and misses the earlier ones.
   private borrowing func linkVersionsCreatedDuringFirstPass(to target: borrowing Directory) throws(SystemError) -> Int {
-    let format = Array(DataDirectory.versionsFormat.utf8)
-    guard try root.contents(of: StoreName.format, bytesMax: Self.copiedBytesMax) == format else { return 0 }
+    guard try StoreFormat(in: root).files == .versions else { return 0 }
     let linked = try make(StoreName.values, in: target)
     return try link(StoreName.values, in: root, to: target, [StoreName.values]) { path throws(SystemError) in
       guard case (let key, let number?)? = Self.key(at: path)?.clientKeyAndVersion else { return false }

@@ -1,16 +1,20 @@
+import KVCore
 import KVLinux
 import Synchronization
 
-/// Flags that say whether a store may have replicated values, versions and compressed files.
+/// Says whether a store may have replicated values, versions and compressed files, and which levels it has recorded.
 package final class StoreFeatures: Sendable {
   private let dataDirectory: DataDirectory
   private let allowsVersions: Atomic<Bool>
+  private let recordedLevels: Mutex<LevelRecord>
   private let replicatedFlag = Atomic(false)
   private let packedFlag = Atomic(false)
 
   init(_ dataDirectory: DataDirectory) throws(SystemError) {
     self.dataDirectory = dataDirectory
-    allowsVersions = Atomic(try DataDirectory.allowsVersions(dataDirectory.root))
+    let format = try StoreFormat(in: dataDirectory.root)
+    allowsVersions = Atomic(format.files == .versions)
+    recordedLevels = Mutex(format.levels)
   }
 
   /// Whether the layout gives each value several copies.
@@ -26,18 +30,31 @@ package final class StoreFeatures: Sendable {
     set { packedFlag.store(newValue, ordering: .relaxed) }
   }
 
-  /// Durably raises the store's format to allow versions. Earlier releases then refuse the store; they would serve
-  /// delete markers as values and lose the versions that they overwrite.
+  /// Durably raises the store's format to allow versions.
   package func allowVersions() throws(SystemError) {
     if mayHaveVersions { return }
-    try DataDirectory.changingFormat(in: dataDirectory.root) { () throws(SystemError) in
+    try StoreFormat.raise(in: dataDirectory.root, files: .versions) { format throws(SystemError) in
+      // Several votes may have waited for the lock.
       if mayHaveVersions { return }
-      let text = Array(DataDirectory.versionsFormat.utf8)
-      try dataDirectory.root.replaceFile(StoreName.format, by: StoreName.newFormat, text)
+      try write(format)
       allowsVersions.store(true, ordering: .releasing)
     }
   }
 
   /// Whether the store's format allows versions. Once true, it stays true.
   package var mayHaveVersions: Bool { allowsVersions.load(ordering: .acquiring) }
+
+  /// The levels that are durable in the store's format.
+  package var levels: LevelRecord { recordedLevels.withLock { $0 } }
+
+  /// Durably raises the levels in the store's format. Releases of a lower level then refuse the store.
+  package func record(_ levels: LevelRecord) throws(SystemError) {
+    if self.levels.merged(with: levels) == self.levels { return }
+    try StoreFormat.raise(in: dataDirectory.root, levels: levels, write: write)
+    recordedLevels.withLock { $0 = $0.merged(with: levels) }
+  }
+
+  private func write(_ format: StoreFormat) throws(SystemError) {
+    try dataDirectory.root.replaceFile(StoreName.format, by: StoreName.newFormat, format.bytes)
+  }
 }

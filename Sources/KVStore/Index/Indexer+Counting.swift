@@ -29,7 +29,7 @@ extension Indexer {
 
   /// Recounts the values of a shard from the index, or from the files if the index cannot answer.
   package func count(shard number: Int) throws(SystemError) {
-    features.mayHaveCompressedFiles = try DataDirectory.allowsPacked(dataDirectory.root)
+    features.mayHaveCompressedFiles = try StoreFormat(in: dataDirectory.root).files >= .compressed
     // A shard that changes during the count is counted again, up to a limit.
     for _ in 0..<Self.countAttemptsMax {
       let changeStamp = usage.changeStamp(shard: number)

@@ -82,16 +82,14 @@ struct PackingDirectory: ~Copyable {
 
   /// Durably allows compressed values in the store's format.
   func raiseFormat() throws(SystemError) {
-    guard try !DataDirectory.allowsPacked(root) else { return }
-    try DataDirectory.changingFormat(in: root) { () throws(SystemError) in try writeFormat() }
+    guard try StoreFormat(in: root).files < .compressed else { return }
+    try StoreFormat.raise(in: root, files: .compressed) { format throws(SystemError) in try writeFormat(format) }
   }
 
-  private func writeFormat() throws(SystemError) {
-    if try DataDirectory.allowsVersions(root) { return }
+  private func writeFormat(_ format: StoreFormat) throws(SystemError) {
     guard let old = try root.openFile(StoreName.format) else { throw .absent(call: "openat") }
     let file = try packing.createUnnamedFile()
-    let text = DataDirectory.packedFormat
-    try Array(text.utf8).withBytes { bytes throws(SystemError) in try file.write(bytes, at: 0) }
+    try format.bytes.withBytes { bytes throws(SystemError) in try file.write(bytes, at: 0) }
     try file.copyStatus(of: old)
     // Backups detect changes by length and modification time, and the length stays the same.
     try file.setModified(atNanoseconds: Instant.wallNanoseconds)

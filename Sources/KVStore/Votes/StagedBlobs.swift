@@ -61,9 +61,8 @@ package final class StagedBlobs: Sendable {
       else { return false }
       let label = try CompressedFileHeader.read(file, file.status(), attribute)
       // Earlier releases lowered the format in `kvctl compress --undo`, but left the files in `aside/` compressed.
-      guard try label == nil || DataDirectory.allowsPacked(dataDirectory.root),
-        (try? await DecompressingReader(label).checksum(of: file)) == registerValue.checksum
-      else { return false }
+      if label != nil, try StoreFormat(in: dataDirectory.root).files < .compressed { return false }
+      guard (try? await DecompressingReader(label).checksum(of: file)) == registerValue.checksum else { return false }
       try MovedFileKeyRecord.remove(of: name, in: aside)
       try file.removeAttribute(StoreName.quarantinedKeyAttribute)
       let stagedName = StoreName.blob(registerValue.blob, of: key)

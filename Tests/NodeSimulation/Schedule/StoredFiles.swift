@@ -39,8 +39,8 @@ extension SimulatedHost {
 
   private func storedFiles(in store: String) throws -> [StoredFile] {
     let values = try Directory(path: "\(store)/\(StoreName.values)")
-    let allowsPacked = try DataDirectory.allowsPacked(Directory(path: store))
-    let allowsVersions = try Directory(path: store).contents(of: "format", bytesMax: 64) == Array("kvnode 3\n".utf8)
+    let allowed = try StoreFormat(in: Directory(path: store)).files
+    let (allowsPacked, allowsVersions) = (allowed >= .compressed, allowed == .versions)
     var files: [StoredFile] = []
     for shard in ValuePath.shards {
       var walk = try Walk(values: values, shard: shard)
