@@ -1,8 +1,7 @@
 import KVCore
 import KVHTTP
 
-/// The HTTP form of the request: `GET` or `DELETE /?leftovers[&below=PREFIX][&idle=SECONDS]`. The path is `/`, because
-/// version 0.1.0 would delete the key that any other path names.
+/// The HTTP form of the request: `GET` or `DELETE /?leftovers[&below=PREFIX][&idle=SECONDS]`.
 extension LeftoversRequest {
   /// The default of `idle=` for DELETE. It spares uploads that are probably still in progress.
   package static let idleSecondsDefault = 3600

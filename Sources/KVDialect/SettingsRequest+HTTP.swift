@@ -1,8 +1,7 @@
 import KVCore
 import KVHTTP
 
-/// The HTTP form of settings requests: `/?tokens`, `/?rules`, `/?changes` and `/?client`. The path is `/`, because
-/// earlier releases would store or delete the key that any other path names.
+/// The HTTP form of settings requests: `/?tokens`, `/?rules`, `/?changes` and `/?client`.
 extension SettingsRequest {
   /// The maximum size of a request body, which is the line of one access key.
   package static let bodyBytesMax = 256 << 10

@@ -4,10 +4,10 @@ import Testing
 
 /// A release that cannot read a rule drops all access keys and rules. docs/internals/formats.md says how to add a stored form.
 @Suite struct StoredFormsTests {
-  /// The kinds of rules that 0.10.0 reads. A further kind must raise `format` while it is stored, and gets a list of its own here.
-  private static let kindsOfEveryFormat: ClosedRange<UInt8> = 1...11
+  /// The kinds of rules that the previous release reads. A further kind must wait for `ClusterLevel.require`.
+  private static let kindsOfPreviousRelease: ClosedRange<UInt8> = 1...11
 
-  @Test func noKindOfRuleIsAddedWithoutAFormat() {
+  @Test func noKindOfRuleIsAddedWithoutALevel() {
     let known = (UInt8.min...UInt8.max).filter { kind in
       var writer = ByteWriter()
       writer.write("")
@@ -22,10 +22,10 @@ import Testing
       }
       return true
     }
-    #expect(known == Array(Self.kindsOfEveryFormat))
+    #expect(known == Array(Self.kindsOfPreviousRelease))
   }
 
-  @Test func aTemporaryKeepRuleIsStoredWhereEarlierReleasesPassItOn() throws {
+  @Test func aTemporaryKeepRuleIsStoredAmongTheExtensions() throws {
     var settings = SharedSettings()
     settings.set(.keep(seconds: 60), for: Array("a/".utf8))
     settings.set(.temporaryKeep(TemporaryKeep(seconds: 90, closedAtMilliseconds: 5)), for: Array("b/".utf8))

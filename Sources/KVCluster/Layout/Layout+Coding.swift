@@ -13,7 +13,6 @@ extension Layout {
     writer.write(lastMember.number)
     writer.write(proposal)
     current.write(to: &writer)
-    // Earlier releases reject a layout with more than one goal.
     writer.write(UInt8(lists.count - 1))
     next?.write(to: &writer)
     for goal in superseded { goal.write(to: &writer) }
@@ -83,8 +82,7 @@ extension GroupState {
 }
 
 extension MemberList {
-  /// Set in the number of copies if a list of disks follows the hosts. Earlier releases reject such a list as having
-  /// too many copies.
+  /// Set in the number of copies if a list of disks follows the hosts.
   private static let disksBit: UInt8 = 0x80
 
   package func write(to writer: inout ByteWriter) {

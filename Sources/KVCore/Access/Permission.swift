@@ -131,7 +131,7 @@ package struct Grant: Sendable, Equatable {
 
   /// The grant in the syntax that `init(parsing:)` accepts.
   fileprivate var text: String {
-    // Earlier releases do not know `create`, `manage` or `purge`, so `write` and `all` are used where possible.
+    // `write` includes `create`, and `all` is used where possible.
     let reported = permissions.contains(.write) ? permissions.subtracting([.create]) : permissions
     let isAll = permissions == Set(Permission.allCases.filter { prefix.isEmpty || $0.isAboutKeys })
     let names = isAll ? "all" : Permission.allCases.filter(reported.contains).map(\.rawValue).joined(separator: ",")

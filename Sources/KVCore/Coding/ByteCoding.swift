@@ -179,8 +179,7 @@ package struct ByteReader: Sendable {
   }
 }
 
-/// Encodes a flag in one byte with a second bit, which announces additional fields at the end. Earlier releases reject
-/// the byte if that bit is set.
+/// Encodes a flag in one byte with a second bit, which announces additional fields at the end.
 extension ByteWriter {
   package mutating func write(flag: Bool, hasMore: Bool) { write(UInt8((flag ? 1 : 0) | (hasMore ? 2 : 0))) }
 }

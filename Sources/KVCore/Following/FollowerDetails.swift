@@ -57,8 +57,7 @@ package struct FollowerDetails: Equatable, Sendable {
     }
   }
 
-  /// Adds the fields to the JSON object of the follower's rule. All are flat, because earlier releases of kvctl refuse
-  /// nested values there.
+  /// Adds the fields to the JSON object of the follower's rule. All are flat, like the rule's other members.
   func add(to object: inout JSONObject) {
     object.add("host", host)
     if isPaused { object.add("paused", 1) }

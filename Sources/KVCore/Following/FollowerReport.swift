@@ -18,7 +18,7 @@ package struct FollowerReport: Equatable, Sendable {
   package var isVersionRemovalPaused = false
   /// The reason why the last pass failed, sanitized for a terminal.
   package private(set) var failure: String?
-  /// Nil if the follower, or a host of this cluster, runs a release before 0.14.0.
+  /// Nil until the follower's first pass has ended, and in a stored report of format 1.
   package var details: FollowerDetails?
 
   package init(sinceMilliseconds: Int64) { self.sinceMilliseconds = sinceMilliseconds }

@@ -27,8 +27,8 @@ package struct ImportMark: Equatable, Sendable, CustomStringConvertible {
 
   package var description: String { "\(originHash),\(storedAtMilliseconds)" }
 
-  /// Returns whether both marks have the same source, key and second. Milliseconds are ignored, because a listing may
-  /// lack them after a downgrade.
+  /// Returns whether both marks have the same source, key and second. Milliseconds are ignored, because not every
+  /// listing has them.
   package func matches(_ other: ImportMark) -> Bool {
     originHash == other.originHash
       && matchesModificationTime(HTTPDate(millisecondsSince1970: other.storedAtMilliseconds))

@@ -34,8 +34,7 @@ package struct ListedValue: Equatable, Sendable {
 }
 
 extension ListedValue {
-  /// The content type that marks an entry as damaged. Earlier releases pass a type through, but would reject an
-  /// additional field in a line.
+  /// The content type that marks an entry as damaged.
   private static let damagedType = "application/vnd.kvnode.damaged"
 
   /// Creates the entry of a value that is known to be damaged. It has no checksum, so that no client mistakes it for an

@@ -7,7 +7,7 @@ package struct CompletionAttempts: Equatable, Sendable {
   private static let countMax = 16
   /// The name for attempts that cannot be identified, and that therefore no request will withdraw.
   private static let unknownName = "0"
-  /// The name that marks an abort. Earlier releases take it for an open attempt, and preserve it.
+  /// The name that marks an abort.
   private static let abortName = "abort"
 
   private var names: [String] = []
@@ -31,7 +31,7 @@ package struct CompletionAttempts: Equatable, Sendable {
     if !listed.isEmpty { names = listed }
   }
 
-  /// The attempts as HTTP header lines. Earlier releases read them as preconditions and ignore the names.
+  /// The attempts as HTTP header lines.
   var lines: [UInt8] {
     isEmpty ? [] : fence.lines + ([Self.fieldName: names.joined(separator: " ")] as HTTPFields).lines
   }
@@ -51,7 +51,7 @@ package struct CompletionAttempts: Equatable, Sendable {
     return fields[Preconditions.versionField].flatMap { BlobID($0) }
   }
 
-  /// The attempts with the mark of an abort. The fence stops further attempts of earlier releases.
+  /// The attempts with the mark of an abort.
   package var aborting: CompletionAttempts {
     var next = self
     if !isAborting { next.names.append(Self.abortName) }

@@ -8,7 +8,7 @@ package struct PartListMetadata: Equatable, Sendable {
   /// The field in which a list stores the digests of the whole value. Repr-Digest cannot be used, because it would be
   /// checked against the list's own bytes.
   static let digestField = "\(ValueFields.userMetadataPrefix)Kvnode-Digest"
-  /// The placeholder for an unknown checksum, because earlier releases require one.
+  /// The placeholder for an unknown checksum, because the stored form requires one.
   private static let noChecksum = ValueChecksum(high: 0, low: 0)
 
   /// The length of the whole value.

@@ -65,7 +65,7 @@ package struct Problem: Equatable, Sendable {
     case prefixNearlyFull = "prefix_nearly_full"
     // kvctl detects this problem on its own host.
     case commandUnfinished = "command_unfinished"
-    /// A problem that an earlier release reports only as text, or whose code only a later release knows.
+    /// A problem that a status reports only as text, or whose code only a later release knows.
     case other
   }
 
@@ -127,7 +127,7 @@ package struct Problem: Equatable, Sendable {
   }
 }
 
-/// A status has its problems as members such as `problem.0.code`, because earlier releases refuse nested values in it.
+/// A status has its problems as members such as `problem.0.code`, because it is a flat object.
 extension [Problem] {
   init(in object: FlatJSONObject, host: String) {
     self = []

@@ -2,8 +2,7 @@ import KVHTTP
 
 /// The conditions under which a request is carried out (RFC 9110 section 13), as stated in its header fields.
 package struct Preconditions: Equatable, Sendable {
-  /// The field by which a node narrows If-Match to one version. Earlier releases ignore it, and compare the checksum
-  /// alone.
+  /// The field by which a node narrows If-Match to one version.
   package static let versionField = "Kvnode-If-Version"
 
   /// The result of evaluating the conditions.
@@ -220,8 +219,7 @@ package struct ValueState: Equatable, Sendable {
     self.modifiedAt = modifiedAt
   }
 
-  /// Returns whether `tag` matches the value, ignoring weakness. Earlier releases used bare hexadecimal digits as tags,
-  /// and clients may still have those.
+  /// Returns whether `tag` matches the value, ignoring weakness. The checksum's digits alone match too.
   fileprivate func matchesTag(_ tag: EntityTag) -> Bool {
     if let alternateEntityTag, tag.opaque == alternateEntityTag { return true }
     guard let checksum else { return false }

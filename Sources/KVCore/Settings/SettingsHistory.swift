@@ -25,13 +25,13 @@ package struct SettingsHistory: Equatable, Sendable {
   static let entriesBytesMax = 64 << 10
   /// The length at which the states in a new entry are cut, so that one entry does not displace many others.
   private static let stateBytesMax = 1000
-  /// The longest text that releases before 0.15.0 read. They discard a history that has a longer one.
+  /// The longest text that is written.
   private static let textBytesMax = 16 << 10
 
   /// The changes, oldest first.
   package private(set) var entries: [Entry] = []
-  /// The creator of each access key, indexed by a prefix of the key's hash. Names cannot be the index, because an
-  /// earlier release may reuse a name for another access key.
+  /// The creator of each access key, indexed by a prefix of the key's hash. Names cannot be the index, because a
+  /// name may have been reused without an entry in the history.
   private var creators: [[UInt8]: Origin] = [:]
 
   package init() {}

@@ -3,16 +3,14 @@ import KVHTTP
 /// The stored form of the shared settings, which docs/internals/formats.md specifies.
 extension SharedSettings {
   private static let textBytesMax = 1 << 20
-  /// Fields that 0.2.0 does not know are stored among the policies, under names that no bucket can have. That release
-  /// preserves them unchanged.
+  /// The record's extensions are stored among the policies, under names that no bucket can have.
   private static let releasedName = "/released"
   private static let pendingName = "/pending"
   private static let pausedName = "/paused"
   private static let restoredName = "/restored"
   private static let historyName = "/history"
   private static let unreadableHistoriesName = "/unreadable"
-  /// Temporary keep rules are stored there too, each with its position among the rules. A host that goes back to a
-  /// release without them then keeps its access keys and its other rules.
+  /// Temporary keep rules are stored there too, each with its position among the rules.
   private static let temporaryKeepsName = "/temporary-keep"
   private static let listedKinds = PrefixRule.Kind.allCases.filter { $0 != .temporaryKeep }
 

@@ -75,19 +75,19 @@ package struct NodeStatus: Equatable, Sendable {
   package var attention: String?
   /// Whether everything in `attention` is only a note that requires no action.
   package var isAttentionInformational = false
-  /// The node's requirements for clients on other machines; nil for an earlier release that does not report it.
+  /// The node's requirements for clients on other machines.
   package var access: AccessRule?
   /// The access that the rules grant to clients without an access key, if clients otherwise need one.
   package var publicAccess: String?
   /// A description of the prefixes that have used 90 % of their quotas.
   package var nearlyFullQuotasText: String?
-  /// The settings that should be identical on all hosts; nil for a node of an earlier release.
+  /// The settings that should be identical on all hosts.
   package var settings: AgreedSettings?
   /// The status of each disk; empty without `Disks=`. If there are disks, the figures above are their totals.
   package var disks: [DiskStatus] = []
   /// The hosts that do not respond to this host, each with the reason.
   package var unreachable: [String: String] = [:]
-  /// The problems as the node reported them; empty for a node of an earlier release.
+  /// The problems as the node reported them; empty if they did not fit into its status.
   private var reportedProblems: [Problem] = []
 
   package init(
@@ -176,7 +176,7 @@ package struct NodeStatus: Equatable, Sendable {
     return addingDerivedProblems([sickness, notice].compactMap(\.self))
   }
 
-  /// Sets the problems, and the members through which earlier releases learn of them. Call this after setting all other
+  /// Sets the problems, and the members that summarize them for scripts. Call this after setting all other
   /// properties.
   package mutating func report(_ problems: [Problem]) {
     reportedProblems = addingDerivedProblems(problems)
@@ -208,7 +208,7 @@ package struct NodeStatus: Equatable, Sendable {
     var object = JSONObject()
     object.add("node", node)
     addFlatDetails(to: &object)
-    // Earlier releases refuse nested values, and more than a few members for each disk.
+    // The status is a flat object, so each disk is one text.
     for disk in disks { object.add("disk.\(disk.number)", disk.json.description) }
     return object
   }

@@ -195,7 +195,7 @@ package struct ValueChecksum: Hashable, Sendable, CustomStringConvertible {
     Hexadecimal.write(low, to: &text)
   }
 
-  /// Parses an entity tag without its quotes. Also accepts bare digits, which earlier releases sent.
+  /// Parses an entity tag without its quotes. Also accepts the digits alone.
   package init?(entityTag: Substring) { self.init(entityTag: entityTag.utf8.span) }
 
   init?(entityTag text: Span<UInt8>) {

@@ -44,7 +44,7 @@ package final class Cluster: Sendable {
   package var hasExpiry: Bool { !versionRules.isEmpty || settings.rules.contains { $0.expiry != nil } }
 
   /// Returns the writer to record for a write with the given access key. Returns nil while no rule keeps versions,
-  /// because hosts of earlier releases would reject the field.
+  /// because only versions record their writer.
   package func writer(_ tokenName: String?) -> VersionWriter? {
     versionRules.isEmpty ? nil : tokenName.map(VersionWriter.init(tokenName:))
   }

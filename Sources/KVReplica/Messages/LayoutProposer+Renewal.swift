@@ -51,7 +51,7 @@ extension LayoutProposer {
       until: .after(.milliseconds(Int.random(in: 0...Self.renewalPauseMillisecondsMax))))
   }
 
-  /// Requests a host's promise. An ordinary PREPARE is sent first, since earlier releases understand nothing else. A
+  /// Requests a host's promise. An ordinary PREPARE is sent first, which a host that has kept its votes answers. A
   /// host that refuses it may also have been restored, and is then sent the renewal request.
   private func promise(for request: VoteRecoveryRequest, of name: String) async -> LayoutRound.Event {
     let cluster = current.value

@@ -33,7 +33,8 @@ package final class ClusterLevel: Sendable {
   private let logger: Logger?
 
   package init(_ own: HostLevels = HostLevels(), logger: Logger? = nil) {
-    (state, self.logger) = (Mutex(State(own: own)), logger)
+    state = Mutex(State(own: own))
+    self.logger = logger
   }
 
   // MARK: The level in force
@@ -107,7 +108,7 @@ package final class ClusterLevel: Sendable {
   }
 
   /// The reason why this host must change nothing, or nil. That holds beside an outdated host until the cluster has this
-  /// release's level, because the other hosts may be of that old release too, and still serve.
+  /// release's level, because the other hosts may be outdated too, and still serve.
   package var reasonToPause: String? {
     guard mayHaveOutdatedHosts.load(ordering: .relaxed), case let own = own, own.record.cluster < own.supported else {
       return nil

@@ -23,7 +23,7 @@ extension S3BucketRules {
   }
 
   /// Sets `removesLoneMarkers` on the delete-marker rules once the bucket has versioning. Until then the flag is unset,
-  /// so that hosts of earlier releases can read those rules.
+  /// so that the rules do not count as rules about versions.
   func activateMarkerRules(in settings: inout SharedSettings) {
     guard versioningRule(in: settings) != nil else { return }
     let rules = all(in: settings).compactMap { rule -> PrefixRule? in

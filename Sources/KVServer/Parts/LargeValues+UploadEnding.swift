@@ -87,7 +87,7 @@ extension LargeValues {
   /// Returns the part list that a key holds, even if the value is not labelled as one.
   private func anyList(of key: Key) async throws(ExchangeError) -> PartList? {
     if let list = try await partList(of: key)?.list { return list }
-    // An earlier release mistakes a list whose file was copied without attributes for a client's value. The parts are
+    // An earlier release mistook a list whose file was copied without attributes for a client's value. The parts are
     // then all that is left of the real value.
     guard let head = try await singleFiles.head(key, consistency: .majority),
       (1...PartList.encodedBytesMax).contains(head.byteCount)

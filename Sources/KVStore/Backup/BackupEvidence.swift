@@ -29,8 +29,7 @@ package struct BackupEvidence: Sendable {
     }
   }
 
-  /// Records a complete backup. The target is stored in a separate file, because release 0.10.0 reads only a number
-  /// from `last-backup`.
+  /// Records a complete backup. The time and the target each have a file.
   package static func record(backupAtSeconds seconds: Int, to target: String, in root: borrowing Directory)
     throws(SystemError)
   {

@@ -220,7 +220,8 @@ package enum StoreOpenError: Error, Sendable, CustomStringConvertible {
     case .unusable(_, let error), .stateUnusable(_, let error): error.needsAdministrator
     // These errors are temporary: they end when the other process does.
     case .inUse, .beingRepaired, .beingPacked: false
-    case .noStore, .unknownFormat, .laterLevel, .withoutAttributes, .unknownIdentifier, .unknownNode, .vanished, .replaced,
+    case .noStore, .unknownFormat, .laterLevel, .withoutAttributes, .unknownIdentifier, .unknownNode, .vanished,
+      .replaced,
       .older, .copied, .unknownMarker, .unknownProgress:
       true
     }
@@ -239,7 +240,7 @@ package enum StoreOpenError: Error, Sendable, CustomStringConvertible {
     case .unknownFormat(let path, let found):
       "data directory \(path): its file 'format' says '\(found)', which release \(Version.current) does not know"
     case .laterLevel(let path, let level):
-      "data directory \(path): a later release (level \(level)) has upgraded it, and there is no downgrade; install that release"
+      "data directory \(path): a later release (level \(level)) has upgraded it; install that release again"
     case .withoutAttributes(let path):
       "data directory \(path): its file system has no user extended attributes (xattr(7)), which kvnode needs"
     case .unknownIdentifier(let path, let found):

@@ -53,7 +53,7 @@ final class SharedMarks: Sendable {
           entries[index].attributeBytes = Self.attributeBytesMax
         }
       }
-      // Earlier releases read only this record, which loses against every write.
+      // A reader that finds only this record gets a version that loses against every write.
       let shared = SharedFile(try create(ValueAttribute(.unknown)))
       try shared.file.setAttribute(attributeName, record.encoded)
       if entries.count < Self.openCountMax { entries.append(Entry(shared: shared, attributeBytes: byteCount)) }

@@ -1,7 +1,7 @@
 import KVCore
 
 /// The part of a backup's manifest that covers the extended attributes and the stores' own files. It is a separate
-/// file, so that 0.10.0 can still read the manifest. docs/backup.md specifies the format.
+/// file. docs/backup.md specifies the format.
 struct BackupInventory: Equatable, Sendable {
   /// Order-independent digests of the files of one store.
   struct Digests: Equatable, Sendable {

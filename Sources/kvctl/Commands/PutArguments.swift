@@ -2,7 +2,7 @@ import KVCore
 import KVLinux
 
 /// Determines from the arguments of `kvctl put` which files are stored under which keys: `KEY FILE`, or `FILE… PREFIX`
-/// as in cp(1). A second argument that names something readable is always the file, for compatibility; one that ends in
+/// as in cp(1). A second argument that names something readable is always the file; one that ends in
 /// a slash is a prefix.
 struct PutArguments {
   /// A file and the key under which it is stored.

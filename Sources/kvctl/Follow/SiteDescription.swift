@@ -42,7 +42,7 @@ extension SourceListRequest {
 }
 
 extension ImportContext {
-  /// Asks the source to describe itself. Returns nil if it is not kvnode, or runs a release before 0.14.0.
+  /// Asks the source to describe itself. Returns nil if it gives no description, as other stores do not.
   func describeSource(_ request: SiteRequest, _ connections: ConnectionCache) async throws(CommandError)
     -> SiteDescription?
   {

@@ -43,8 +43,8 @@ struct SourceStore: Sendable {
     }
   }
 
-  /// Fetches slot digests or listings. Returns nil if the source provides none, because it is not kvnode, runs an
-  /// earlier release, or the access key lacks the `status` permission.
+  /// Fetches slot digests or listings. Returns nil if the source provides none, because it is another kind of
+  /// store, or the access key lacks the `status` permission.
   func slots(_ request: SlotsRequest, of listing: SourceListRequest, _ connections: ConnectionCache)
     async throws(CommandError) -> SlotsResponse?
   {

@@ -68,7 +68,7 @@ struct Bundle: Equatable, Sendable {
       Self.headerLine, "purpose=\(purpose.rawValue)", "cluster=\(cluster)", "host=\(host)",
       "disks=\(disks.joined(separator: " "))", "settings=\(settings)", "days=\(certificateValidityDays)",
     ]
-    // These lines are written only when needed, because earlier releases reject unknown lines.
+    // These lines are written only when needed.
     let further = [
       layoutClusterID.map { "layout=\($0)" }, mayReuseOldDisks ? "take-back=yes" : nil,
       step.map { "step=\($0.rawValue)" },
