@@ -58,7 +58,7 @@ chunk() {
     { echo 'take 5' && tail -c +6 value; } | chunk
     chunk </dev/null
   } | nc -N "$(node_address 2)" "$PORT" >answer
-  assert_matches '^HTTP/1.1 201' "$(<answer)"
+  assert_matches '^HTTP/1.1 201' "$(grep '^HTTP/1.1 [^1]' answer)"
   ask 2 | cmp - value
 }
 

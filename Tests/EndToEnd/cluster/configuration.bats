@@ -206,7 +206,7 @@ kvnode: $configuration.d/50-bad.conf:3: MinFree=some: expected a percentage such
 @test "a data directory of another layout" {
   mkdir "$CLUSTER/node1"
   echo 'kvnode 4' >"$CLUSTER/node1/format"
-  refuses_to_start 78 "kvnode: data directory $CLUSTER/node1: its file 'format' says 'kvnode 4\\x0a', expected 'kvnode 1', 'kvnode 2' or 'kvnode 3'"
+  refuses_to_start 78 "kvnode: data directory $CLUSTER/node1: its file 'format' says 'kvnode 4\\x0a', which release $("$KVNODE" --version | cut -d ' ' -f 2) does not know"
 }
 
 @test "a data directory whose id is none" {

@@ -366,7 +366,7 @@ start_elder() {
   eventually 30 test -e "$BATS_TEST_TMPDIR/elder"
 }
 
-OUTDATED='node2 runs 0.1.0 and must be upgraded; this version does not serve beside 0.1.0'
+OUTDATED='node2 runs a release before 0.16.0: there, stop kvnode, install release 0.17.0, and start it'
 
 @test "a host of 0.1.0 is named once, and nothing is served before it is upgraded" {
   local key=old shard
@@ -378,9 +378,11 @@ OUTDATED='node2 runs 0.1.0 and must be upgraded; this version does not serve bes
   list 1 1 2
   start_elder 2
   start_node 1
-  eventually 30 has_status 1 progress "no layout yet: $OUTDATED"
-  assert_matches "$OUTDATED" "$("$KVCTL" --config "$CLUSTER/node1.conf" layout 2>&1)"
-  assert_equal "ERROR: DEL $key: no layout yet: $OUTDATED" "$(del 1 "$key")"
+  eventually 30 has_problem 1 host_outdated
+  run -1 "$KVCTL" --config "$CLUSTER/node1.conf" status
+  assert_matches "$OUTDATED" "$output"
+  assert_equal "ERROR: DEL $key: $OUTDATED" "$(del 1 "$key")"
+  assert_equal 'kvnode 1' "$(cat "$CLUSTER/node1/format")"
   # The refused request has a line of its own.
   assert_equal 1 "$(grep -v "refused: DEL $key" "$CLUSTER/node1.log" | grep -c "$OUTDATED")"
   kill_node 2
@@ -396,10 +398,11 @@ OUTDATED='node2 runs 0.1.0 and must be upgraded; this version does not serve bes
   local key=new
   until (($(slot_of "$key") > 32768)); do key+=x; done
   start_listed 1 2
+  eventually 30 has_status 1 cluster_level 16
   kill_node 2
   start_elder 2
-  eventually 30 has_status 1 progress "$OUTDATED"
-  assert_equal "ERROR: GET $key: $OUTDATED" "$(get 1 "$key")"
+  eventually 30 has_problem 1 host_outdated
+  assert_equal "ERROR: GET $key: ${OUTDATED/0.16.0/0.17.0}" "$(get 1 "$key")"
   kill_node 2
   start_node 2
   eventually 30 is_settled 0 1 2

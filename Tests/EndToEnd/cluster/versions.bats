@@ -87,8 +87,8 @@ teardown() { remove_cluster; }
   write 2 docs/report.pdf second
   eventually 30 has_old_files "$COPIES"
   assert_equal "$inodes" "$(old_files | xargs stat -c %i | sort)"
-  assert_equal 'kvnode 3' "$(find "$CLUSTER" -maxdepth 2 -name format -exec sort -u {} +)"
-  assert_equal 'kvnode 3' "$(old_files | sed 's|/values/.*|/format|' | xargs sort -u)"
+  assert_equal 'kvnode 3' "$(find "$CLUSTER" -maxdepth 2 -name format -exec head -qn 1 {} + | sort -u)"
+  assert_equal 'kvnode 3' "$(old_files | sed 's|/values/.*|/format|' | xargs head -qn 1 | sort -u)"
   kill_cluster
   ln -s "$(old_files | head -n 1 | sed 's|/values/.*|/values|')" values
   example docs/internals/formats.md 'This lists the old versions'
@@ -172,7 +172,7 @@ pages() {
   "$KVCTL" compress --older-than 0 --config "$CLUSTER/node$(owner_of docs/a).conf"
   assert_equal '' "$(old_files | xargs -I {} find {} -size +100k)"
   gives 2 "docs/a?version=$(ids 1 docs/a | sed -n 2p)" plain
-  assert_equal 'kvnode 3' "$(cat "$CLUSTER/node$(owner_of docs/a)/format")"
+  assert_equal 'kvnode 3' "$(head -n 1 "$CLUSTER/node$(owner_of docs/a)/format")"
 }
 
 @test "a key or fields that leave no room for versions are refused with the number" {

@@ -145,7 +145,7 @@ described() {
   configure 1 packing '[Node]' Compression=zstd
   assert_equal '1 1' "$(kvctl compress --if-configured --older-than 0 --json | jq -s '(map(.values) | add), (map(.incompressible) | add)' | xargs)"
   kvctl compress --undo --prefix logs/
-  assert_equal 'kvnode 2' "$(cat "$data/format")"
+  assert_equal 'kvnode 2' "$(head -n 1 "$data/format")"
   ends_with 1 flock "$data/packing" "$KVCTL" compress --config "$CLUSTER/node1.conf"
   assert_matches 'another kvctl compress' "$stderr"
   ends_with 64 kvctl compress --undo --dry-run

@@ -152,10 +152,18 @@ upgrade_all() {
   passes 3 1
   clients_go_on
   upgrade 3
+  assert_equal '' "$(recorded_levels)"
   upgrade 4
   eventually 120 is_settled 0 "${NODES[@]}"
+  eventually 60 all_stores_have_level
   clients_go_on
 }
+
+formats() { find "$CLUSTER" -maxdepth 5 -name format -not -path '*/values/*'; }
+
+recorded_levels() { formats | xargs grep --no-filename level | sort -u; }
+
+all_stores_have_level() { [[ $(formats) && -z $(formats | xargs grep --files-without-match '^cluster level 16$') ]]; }
 
 # Ends the load. No request has failed, and the responses are linearizable.
 nothing_was_wrong() {
@@ -175,6 +183,63 @@ lists_rule() { [[ $(kvctl_of_root rule list) == *"$1"* ]]; }
   start_clients 20
   upgrade_all
   nothing_was_wrong
+}
+
+@test "21cb3a9e can return to a host until all hosts are upgraded, and refuses the store afterwards" {
+  local node
+  start_earlier_by_hand
+  echo value >value
+  put 1 key value
+  for node in 1 2 3; do replace_node "$node" "$KVNODE"; done
+  replace_node 1 "$EARLIER"
+  eventually 60 has_status 2 cluster_level 15
+  get 1 key | cmp - value
+  for node in 1 4; do replace_node "$node" "$KVNODE"; done
+  eventually 60 all_stores_have_level
+  stop_node 1
+  run -78 timeout 120 "$EARLIER" --config "$CLUSTER/node1.conf"
+  assert_matches "its file 'format' says 'kvnode 1.x0alevel 16" "$output"
+}
+
+@test "a host that is reinstalled with 21cb3a9e is named and left out, until it is upgraded" {
+  local key
+  write_configurations
+  configure all copies '[Cluster]' Replicas=3
+  open_ports
+  start_hosts "${NODES[@]}"
+  eventually 60 all_stores_have_level
+  key=$(key_owned_by 1 key)
+  echo value >value
+  stop_node 3
+  rm -r "$CLUSTER/node3"
+  KVNODE=$EARLIER start_hosts 3
+  eventually 60 has_problem 1 host_outdated
+  run -1 "${KVNODE%/*}/kvctl" status --config "$CLUSTER/node1.conf"
+  assert_matches 'node3 runs a release before 0.17.0: there, stop kvnode, install release 0.17.0, and start it' "$output"
+  assert_equal "$key" "$(put 1 "$key" value)"
+  [[ ! -e $CLUSTER/node3/layout ]]
+  replace_node 3 "$KVNODE"
+  "${KVNODE%/*}/kvctl" status --wait --config "$CLUSTER/node1.conf"
+  eventually 60 all_stores_have_level
+  get 3 "$key" | cmp - value
+}
+
+@test "a new host of this release joins a cluster of 21cb3a9e, although it has run alone" {
+  local node
+  write_configurations
+  for node in 1 2 3; do list_copies "$node" 3 1 2 3; done
+  list_copies 4 1
+  open_ports
+  KVNODE=$EARLIER start_hosts 1 2 3
+  start_hosts 4
+  eventually 60 is_settled 0 1 2 3
+  eventually 60 has_status 4 cluster_level 16
+  echo value >value
+  put 1 key value
+  for node in "${NODES[@]}"; do list_copies "$node" 3 "${NODES[@]}" && reload "$node"; done
+  eventually 120 is_settled 1 "${NODES[@]}"
+  has_status 4 cluster_level 15
+  get 4 key | cmp - value
 }
 
 # Gives the earlier cluster a keep rule and a quota, each with a deleted key, because the audit expects only its own keys in a listing.

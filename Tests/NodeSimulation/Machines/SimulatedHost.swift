@@ -17,6 +17,7 @@ final class SimulatedHost: Sendable {
     var node: Node?
     var diskThreads: IOExecutor?
     var configuration: Configuration
+    var level: ProtocolLevel
     var changeCount = 0
     var isInstalled = false
     var startFailure: String?
@@ -55,7 +56,7 @@ final class SimulatedHost: Sendable {
     (configuration.dataDirectory, configuration.diskPatterns, configuration.diskGrace) = (
       dataDisk.path, bay.patterns, nil
     )
-    state = Mutex(State(configuration: configuration))
+    state = Mutex(State(configuration: configuration, level: setting.story?.level ?? .current))
   }
 
   var name: String { "node\(index + 1)" }
@@ -138,11 +139,19 @@ final class SimulatedHost: Sendable {
     if let failure = state.withLock({ $0.startFailure }) { throw Violation("\(name) does not start: \(failure)") }
   }
 
+  /// Restarts the node as a release of that level. It states the level, but otherwise behaves like this release.
+  func install(_ level: ProtocolLevel) async throws {
+    kill()
+    state.withLock { $0.level = level }
+    try await start()
+  }
+
   private func runNode(on executors: Executors, _ system: DiskSystem) async {
     let changeCount = state.withLock { $0.changeCount }
     do {
       let node = try Node(
-        state.withLock { $0.configuration }, version: "simulated", openFilesMax: 4096,
+        state.withLock { $0.configuration }, version: "simulated", level: state.withLock { $0.level },
+        openFilesMax: 4096,
         logger: Logger(label: name) { StoryLog(host: $0, driver: driver) }, stateDirectory: systemDisk.path,
         executors: executors, diskSystem: system
       ) { [index, network] addresses, timeout, idleTimeout throws(StreamError) in

@@ -9,7 +9,7 @@ struct Story: Sendable {
     + ofSlowTransfers + ofCompletions + ofHangingCoordinators + ofAborts + ofVotes
     + ofInterruptions + ofBadFiles + ofFailingDisks + ofRefills + ofNewGoals + ofKeyLogs + ofChains + ofOwnerOrder
     + ofRetries + ofSlowOwners + ofExpiry + ofRequests + ofImports + ofSecondSites + ofSizes + ofJoining
-    + ofSessions
+    + ofSessions + ofUpgrades
 
   let name: String
   let features: Set<Feature>
@@ -18,15 +18,17 @@ struct Story: Sendable {
   let relayCount: Int
   /// How many disks each member has, with the feature `disks`.
   let diskCount: Int
+  /// The level of the release with which the cluster is founded.
+  let level: ProtocolLevel
   /// Begins in a cluster at rest, which has a bucket and no values.
   let script: @Sendable (NodeWorld) async throws -> Void
 
   init(
     _ name: String, with features: Set<Feature> = [], memberCount: Int = 3, relayCount: Int = 0, diskCount: Int = 2,
-    _ script: @escaping @Sendable (NodeWorld) async throws -> Void
+    level: ProtocolLevel = .current, _ script: @escaping @Sendable (NodeWorld) async throws -> Void
   ) {
     (self.name, self.features, self.memberCount, self.script) = (name, features, memberCount, script)
-    (self.relayCount, self.diskCount) = (relayCount, diskCount)
+    (self.relayCount, self.diskCount, self.level) = (relayCount, diskCount, level)
   }
 }
 

@@ -10,6 +10,9 @@ status() { told "$1" | jq -r ".$2"; }
 # has_status N MEMBER VALUE
 has_status() { [[ $(status "$1" "$2") == "$3" ]]; }
 
+# has_problem N CODE
+has_problem() { [[ $(told "$1") == *".code\":\"$2\""* ]]; }
+
 reload() { kill -HUP "$(node_pid "$1")"; }
 
 # is_settled VERSION N...: the nodes go by one layout later than that version, and have nothing left to do. Tests ask for this over

@@ -213,8 +213,8 @@ class PackingLoad(Load):
         if found[8:14] != b"kvnode":
             return found
         self.packed += 1
-        if super().plain_bytes(os.path.join(self.node.data, "format")) != b"kvnode 2\n":
-            sys.exit("an earlier release would open a store with a packed file")
+        if not super().plain_bytes(os.path.join(self.node.data, "format")).startswith(b"kvnode 2\n"):
+            sys.exit("the store's format does not allow its packed file")
         return subprocess.run(["zstdcat", path], stdout=subprocess.PIPE).stdout
 
     def trouble(self, data: str, key: str, oldest: int) -> str | None:
