@@ -9,7 +9,7 @@ A line {section NAME} in the template starts the text for the results in the dir
   {fact NAME}     that line of run.tsv; in general text, of the earliest section
   {command}       the bench with its options
   {rounds}        how many rounds the figures are of
-  {runs}          whether all sections are of one run
+  {warning}       a warning if any section is from a quick run
 """
 import re
 import shlex
@@ -79,15 +79,9 @@ class Section:
     def versions(self) -> str:
         return " and ".join(" ".join(row) for row in read_table(self.directory / "versions.tsv")[2:])
 
-    def runs(self) -> str:
-        sections = self.subsections()
-        if any(section.fact("quick") == "yes" for section in sections):
-            return "**This was a quick run: the numbers mean little.**"
-        later = [f"`{section.directory.name}`" for section in sections if section.fact("begun") != self.fact("begun")]
-        if not later:
-            return "All figures are from one run of `bench/all`."
-        builds = "the same build" if len({section.fact("build") for section in sections}) == 1 else "the same or a later build"
-        return f"The figures are from one run of `bench/all`, except for {', '.join(later)}, measured afterwards with {builds}."
+    def warning(self) -> str:
+        is_quick = any(section.fact("quick") == "yes" for section in self.subsections())
+        return "**This was a quick run: the numbers mean little.** " if is_quick else ""
 
     def fill(self, template: str) -> str:
         if not self.directory.is_dir():
@@ -95,7 +89,7 @@ class Section:
             return "".join(f"{heading}\n\nNot measured.\n\n" for heading in re.findall("^#.*", template, re.MULTILINE))
         fields: dict[str, Callable[..., str]] = {
             "table": self.table, "losses": self.losses, "versions": self.versions, "option": self.option, "fact": self.fact,
-            "command": self.command, "rounds": self.rounds, "runs": self.runs}
+            "command": self.command, "rounds": self.rounds, "warning": self.warning}
         return re.sub(r"\{(\w+)([^}]*)\}", lambda field: fields[field[1]](*field[2].split()), template)
 
 
