@@ -379,7 +379,7 @@ OUTDATED='node2 runs a release before 0.16.0: there, stop kvnode, install releas
   start_elder 2
   start_node 1
   eventually 30 has_problem 1 host_outdated
-  run -1 "$KVCTL" --config "$CLUSTER/node1.conf" status
+  run ! "$KVCTL" --config "$CLUSTER/node1.conf" status
   assert_matches "$OUTDATED" "$output"
   assert_equal "ERROR: DEL $key: $OUTDATED" "$(del 1 "$key")"
   assert_equal 'kvnode 1' "$(cat "$CLUSTER/node1/format")"
