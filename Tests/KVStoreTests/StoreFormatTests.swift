@@ -32,6 +32,18 @@ import TestSupport
     #expect(try format() == "kvnode 3\nlevel 16\ncluster level 16\n")
   }
 
+  @Test func theLevelWaitsForARunningCompression() throws {
+    let directory = try TemporaryDirectory()
+    let (path, levels) = ("\(directory.path)/data", LevelRecord(store: .current))
+    let features = try StoreFeatures(DataDirectory.open(path: path))
+    let packing = try PackingDirectory(path: path, reserve: .bytes(0))
+    #expect(throws: SystemError.locked) { try features.record(levels) }
+    #expect(features.levels == LevelRecord())
+    _ = consume packing
+    try features.record(levels)
+    #expect(features.levels == levels)
+  }
+
   @Test func aStoreOfALaterLevelIsRefused() throws {
     let directory = try TemporaryDirectory()
     let (path, later) = ("\(directory.path)/data", ProtocolLevel.current.number + 1)

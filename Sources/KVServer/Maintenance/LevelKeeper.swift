@@ -24,7 +24,8 @@ struct LevelKeeper: Worker {
     do throws(SystemError) {
       try store.features.record(isDataDirectory ? level.dueRecord(cluster.topology) : level.own.record)
     } catch {
-      let reason = "the file 'format' cannot be written: \(error)"
+      let reason =
+        error == .locked ? "kvctl compress must end first" : "the file 'format' cannot be written: \(error)"
       if failure.note(reason) { logger.warning("the upgrade cannot finish, because \(reason)") }
       return
     }

@@ -47,10 +47,15 @@ package final class StoreFeatures: Sendable {
   /// The levels that are durable in the store's format.
   package var levels: LevelRecord { recordedLevels.withLock { $0 } }
 
-  /// Durably raises the levels in the store's format. Releases of a lower level then refuse the store.
+  /// Durably raises the levels in the store's format. Releases of a lower level then refuse the store. Throws
+  /// `locked` while `kvctl compress` runs on a store that lacks the level.
   package func record(_ levels: LevelRecord) throws(SystemError) {
     if self.levels.merged(with: levels) == self.levels { return }
+    // A compression that the previous release has begun would overwrite a format that it does not know.
+    let packing = self.levels.store < levels.store ? try dataDirectory.root.directory(StoreName.packing) : nil
+    guard try packing?.lock() ?? true else { throw .locked }
     try StoreFormat.raise(in: dataDirectory.root, levels: levels, write: write)
+    _ = consume packing
     recordedLevels.withLock { $0 = $0.merged(with: levels) }
   }
 

@@ -201,6 +201,24 @@ lists_rule() { [[ $(kvctl_of_root rule list) == *"$1"* ]]; }
   assert_matches "its file 'format' says 'kvnode 1.x0alevel 16" "$output"
 }
 
+@test "a compression that 21cb3a9e has begun does not erase the level" {
+  local key node compression
+  start_earlier_by_hand
+  key=$(key_owned_by 1 text)
+  seq 2000000 >text
+  put 1 "$key" text
+  "${EARLIER%/*}/kvctl" compress --older-than 0 --rate 1M --config "$CLUSTER/node1.conf" 3>&- &
+  compression=$!
+  eventually 30 grep -qE "FLOCK .* $compression " /proc/locks
+  kill -STOP "$compression"
+  for node in "${NODES[@]}"; do replace_node "$node" "$KVNODE"; done
+  eventually 30 has_problem 1 level_unrecorded || { kill -KILL "$compression" && false; }
+  kill -CONT "$compression"
+  wait "$compression"
+  eventually 60 all_stores_have_level
+  assert_equal 'kvnode 2' "$(head -n 1 "$CLUSTER/node1/format")"
+}
+
 @test "a host that is reinstalled with 21cb3a9e is named and left out, until it is upgraded" {
   local key
   write_configurations
