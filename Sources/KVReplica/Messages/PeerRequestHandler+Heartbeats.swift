@@ -57,6 +57,8 @@ extension PeerRequestHandler {
   }
 
   func noteLevels(in heartbeat: HostHeartbeat, of peer: Peer) {
+    // A wrong address may lead to another host, whose release says nothing about this peer.
+    guard heartbeat.host.name == peer.host else { return }
     level.note(LevelAgreement.Report(heartbeat.levels, cluster: heartbeat.host.cluster), of: peer.host)
   }
 

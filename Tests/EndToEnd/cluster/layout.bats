@@ -358,9 +358,9 @@ knows_values() { [[ $(layout_of "$1" --json | jq ".hosts[] | select(.name == \"n
   (($(values_on 2) > 0 && $(values_on 3) > 0))
 }
 
-# start_elder N: something that answers in the place of node N as a node of package version 0.1.0 does.
+# start_elder N [NAME]: something that answers in the place of node N as a node of package version 0.1.0 with that name does.
 start_elder() {
-  setpriv --pdeathsig KILL /usr/bin/python3 "$HELPERS/fakes/elder.py" "$(node_address "$1")" "$BATS_TEST_TMPDIR/elder" \
+  setpriv --pdeathsig KILL /usr/bin/python3 "$HELPERS/fakes/elder.py" "$(node_address "$1")" "$BATS_TEST_TMPDIR/elder" "${@:2}" \
     >/dev/null 2>&1 3>&- </dev/null &
   echo $! >"$CLUSTER/node$1.pid"
   eventually 30 test -e "$BATS_TEST_TMPDIR/elder"
@@ -376,10 +376,10 @@ OUTDATED='node2 runs a release before 0.16.0: there, stop kvnode, install releas
   mkdir -p "$CLUSTER/node1/values/$shard"
   echo value >"$CLUSTER/node1/values/$shard/$key"
   list 1 1 2
-  start_elder 2
+  start_elder 2 node2
   start_node 1
   eventually 30 has_problem 1 host_outdated
-  run ! "$KVCTL" --config "$CLUSTER/node1.conf" status
+  run -1 "$KVCTL" --config "$CLUSTER/node1.conf" status
   assert_matches "$OUTDATED" "$output"
   assert_equal "ERROR: DEL $key: $OUTDATED" "$(del 1 "$key")"
   assert_equal 'kvnode 1' "$(cat "$CLUSTER/node1/format")"
@@ -394,13 +394,21 @@ OUTDATED='node2 runs a release before 0.16.0: there, stop kvnode, install releas
   assert_equal value "$(get 2 "$key")"
 }
 
+@test "a web server at a listed address is not taken for an old release" {
+  list 1 1 2
+  start_elder 2
+  start_node 1
+  eventually 30 has_status 1 progress "no layout yet: no answer from node2"
+  run ! has_problem 1 host_outdated
+}
+
 @test "a member that is started with 0.1.0 is named, and gets no requests" {
   local key=new
   until (($(slot_of "$key") > 32768)); do key+=x; done
   start_listed 1 2
   eventually 30 has_status 1 cluster_level 16
   kill_node 2
-  start_elder 2
+  start_elder 2 node2
   eventually 30 has_problem 1 host_outdated
   assert_equal "ERROR: GET $key: ${OUTDATED/0.16.0/0.17.0}" "$(get 1 "$key")"
   kill_node 2
