@@ -107,6 +107,16 @@ utf16() { iconv --to-code UTF-16; }
   assert_matches 'more than 5 bytes' "$(raw 1 'PUT key\nlonger')"
 }
 
+@test "a new store needs no such check, even if its first start has failed" {
+  touch key
+  configure 1 slip '[limits]' maxvaluesize=5
+  configure 1 tls '[TLS]' Certificate=/dev/null "PrivateKey=$PWD/key"
+  ends_with 78 timeout 120 "$KVNODE" --config "$configuration"
+  assert_matches '\[TLS\]: ' "$stderr"
+  rm "$configuration.d/tls.conf"
+  start_healthy
+}
+
 @test "a store that is restored from a snapshot needs no such check" {
   configure 1 slip '[limits]' maxvaluesize=5
   start_healthy
