@@ -4,7 +4,7 @@ import KVHTTP
 /// A command line at the start of a chained body, with which the sender of a blob directs an owner to the source of the
 /// bytes.
 package enum ChainCommand: Equatable, Sendable {
-  /// Report from now on how many bytes have been fetched, in interim responses.
+  /// Has no effect. The previous release reports how many bytes it has fetched only after this command.
   case report
   /// Fetch the bytes from the first of these members that has them. A later list replaces this one.
   case follow([String])

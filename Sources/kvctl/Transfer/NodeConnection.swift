@@ -238,7 +238,7 @@ final class NodeConnection {
   }
 
   /// Reads the body of an error response.
-  func receiveError(_ head: HTTPResponseHead, method: String) async throws(CommandError) -> ErrorResponse {
+  private func receiveError(_ head: HTTPResponseHead, method: String) async throws(CommandError) -> ErrorResponse {
     let text = try await receiveText(head, method: method, bytesMax: PeerProtocol.errorTextBytesMax)
     return ErrorResponse(status: head.status, head.fields, text: text[...])
   }

@@ -4,7 +4,7 @@ import KVHTTP
 /// The chain commands and chunk framing that a `BlobSender` has yet to send. They are held until they can be sent
 /// together with other bytes, because each separate packet wakes the owner.
 struct HeldFraming {
-  /// Begins with the request for progress reports, which the owner needs only with its first command.
+  /// Begins with the request for progress reports, which an owner of the previous release needs with its first command.
   private var bytes = ChainCommand.report.chunk[...]
   /// Whether the bytes include a command that the owner must receive before the sender waits.
   private(set) var hasCommand = false
