@@ -1,4 +1,5 @@
-# Clusters of 21cb3a9e (0.16.0) are upgraded host by host, while clients write, read, delete and list through all hosts. No request may fail.
+# Clusters of 21cb3a9e (0.16.0) are upgraded host by host, while clients write, read, delete and list through all hosts. No request may fail,
+# except for a few writes that lose against another client's write of the same key.
 #
 # KVNODE_21CB3A9E names the kvnode of that commit, with its kvctl beside it; scripts/build-commit builds both. Without the variable the tests
 # are skipped. All tests that need that build belong in this file.
@@ -11,6 +12,8 @@ load ../helpers/lib/audit
 load ../helpers/lib/founded
 
 LARGE_BYTES=$((64 << 20))
+# Of some thousand requests.
+OVERTAKEN_MAX=5
 
 setup_file() { export BATS_TEST_TIMEOUT=1800; }
 
@@ -165,12 +168,28 @@ recorded_levels() { formats | xargs grep --no-filename level | sort -u; }
 
 all_stores_have_level() { [[ $(formats) && -z $(formats | xargs grep --files-without-match '^cluster level 16$') ]]; }
 
-# Ends the load. No request has failed, and the responses are linearizable.
+# Ends the load. No request has failed because of the upgrade, and the responses are linearizable.
 nothing_was_wrong() {
   end_audit
   sed 's/^/# /' "$AUDIT/summary" >&3
   "$HELPERS/lib/linearizable.py" "$AUDIT/history"
-  assert_equal '' "$(cat "$AUDIT"/{log,faults,errors})"
+  assert_equal '' "$(cat "$AUDIT"/{log,faults})$(unexplained_errors)"
+  (($(wc -l <"$AUDIT/errors") <= OVERTAKEN_MAX))
+}
+
+# With copies, a write that another write of its key overtakes has an unknown outcome, also without an upgrade (docs/failures.md).
+unexplained_errors() {
+  local call end host key reason
+  while read -r call end host key reason; do
+    if [[ $reason == *'hosts with its copies have confirmed it'* ]] && has_rival "$call" "$end" "$key"; then continue; fi
+    echo "through $host, $key: $reason"
+  done <"$AUDIT/errors"
+}
+
+# has_rival CALL END KEY: whether another write of the key has succeeded meanwhile.
+has_rival() {
+  awk -v call="$1" -v end="$2" -v key="$3" '$3 == key && $4 != "get" && $2 != "-" && $NF != "refused" && $1 < end && $2 > call { found = 1 }
+    END { exit !found }' "$AUDIT/history"
 }
 
 # changes N: the history of access keys and rules, a line for each change, the latest first.
@@ -197,7 +216,7 @@ lists_rule() { [[ $(kvctl_of_root rule list) == *"$1"* ]]; }
   for node in 1 4; do replace_node "$node" "$KVNODE"; done
   eventually 60 all_stores_have_level
   stop_node 1
-  run -78 timeout 120 "$EARLIER" --config "$CLUSTER/node1.conf"
+  run -78 timeout 120 "$HELPERS/fakes/socket_unit.py" run socket1 "$EARLIER" --config "$CLUSTER/node1.conf"
   assert_matches "its file 'format' says 'kvnode 1.x0alevel 16" "$output"
 }
 
