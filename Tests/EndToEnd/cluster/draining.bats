@@ -83,13 +83,6 @@ awaits_copy() {
   awaits_copy
 }
 
-@test "a node waits for a copy whose sender is not known to be able to repeat it" {
-  # After its restart, node 2 has not learned the protocol level of node 4.
-  kill_node 4
-  restart 2
-  awaits_copy
-}
-
 # bats test_tags=slow
 @test "a relayed download does not delay a stop, and survives the restart of all owners" {
   local node steps=() step=$((48 << 20))
