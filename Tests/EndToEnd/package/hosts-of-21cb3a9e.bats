@@ -50,6 +50,8 @@ teardown() { remove_cluster; }
   rm "$CLUSTER"/node1/values/*/alone%2F7
   start_node 1
   assert_equal 1 "$(eventually 60 problem 1 values_vanished count)"
+  # The status reports the key before the file is written.
+  eventually 60 test -e "$CLUSTER/node1/vanished"
   assert_equal alone/7 "$(cat "$CLUSTER/node1/vanished")"
 }
 
