@@ -80,23 +80,14 @@ extension PeerClient {
   private func noteFailedHeartbeat(_ failure: Failure, _ link: PeerLink, _ cluster: Cluster) async {
     // The host may be too old to know the heartbeat. Only its status shows that it is not another kind of server.
     if failure.kind == .methodNotAllowed || failure.kind == .badRequest,
-      let status = await status(of: link.peer, cluster), status.node == link.peer.host, status.level < .previous
+      let status = try? await status(of: link.peer, cluster, within: cluster.limits.connectTimeout, isBackground: true),
+      status.node == link.peer.host, status.level < .previous
     {
       level.note(LevelAgreement.Report(HostLevels(supported: status.level), cluster: nil), of: link.peer.host)
       return watch.noteHeartbeat(link.peer, failure: nil)
     }
     level.noteSilence(of: link.peer.host)
     watch.noteHeartbeat(link.peer, failure: failure.reason(about: link.subject))
-  }
-
-  private func status(of peer: Peer, _ cluster: Cluster) async -> NodeStatus? {
-    var limits = cluster.limits
-    limits.idleTimeout = limits.connectTimeout
-    var link = PeerLink(peers: self, peer: peer, limits: limits, subject: "STATUS", isBackground: true)
-    link.reachesOutdatedHosts = true
-    let head = StatusRequest.head(to: peer, mark: cluster.topology.relayMark)
-    guard let text = try? await link.text(head, bytesMax: NodeStatus.bytesMax) else { return nil }
-    return try? NodeStatus(parsing: text)
   }
 
   /// Delegates a write to another node. The write is sent only after the node has confirmed that it is listening,

@@ -92,7 +92,9 @@ package struct PeerTextRequest: Sendable {
   package let head: HTTPRequestHead
   package let answerBytesMax: Int
   /// Whether the request is sent even to a host whose release is too old.
-  package var reachesOutdatedHosts = false
+  fileprivate var reachesOutdatedHosts = false
+  /// Whether no client waits for the response.
+  fileprivate var isBackground = false
 
   package init(subject: String, head: HTTPRequestHead, answerBytesMax: Int) {
     (self.subject, self.head, self.answerBytesMax) = (subject, head, answerBytesMax)
@@ -111,13 +113,30 @@ package protocol PeerTextClient: Sendable {
 
 extension PeerTextClient {
   package func isSlow(_ name: String) -> Bool { false }
+
+  /// Asks a host for its status, even if its release is too old for other requests.
+  package func status(of peer: Peer, _ cluster: Cluster, within timeout: Duration, isBackground: Bool = false)
+    async throws(ExchangeError) -> NodeStatus
+  {
+    var request = PeerTextRequest(
+      subject: "STATUS", head: StatusRequest.head(to: peer, mark: cluster.topology.relayMark),
+      answerBytesMax: NodeStatus.bytesMax)
+    (request.reachesOutdatedHosts, request.isBackground) = (true, isBackground)
+    var limits = cluster.limits
+    limits.idleTimeout = min(limits.idleTimeout, timeout)
+    let text = try await ask(request, of: peer, limits)
+    do throws(NodeStatusError) { return try NodeStatus(parsing: text) } catch {
+      throw malformed(.bad("a status with \(error.reason)"), request, of: peer)
+    }
+  }
 }
 
 extension PeerClient: PeerTextClient {
   package func isSlow(_ name: String) -> Bool { slow.isSlow(name) }
 
   package func ask(_ request: PeerTextRequest, of peer: Peer, _ limits: Limits) async throws(ExchangeError) -> [UInt8] {
-    var link = PeerLink(peers: self, peer: peer, limits: limits, subject: request.subject)
+    var link = PeerLink(
+      peers: self, peer: peer, limits: limits, subject: request.subject, isBackground: request.isBackground)
     link.reachesOutdatedHosts = request.reachesOutdatedHosts
     return try await link.text(request.head, bytesMax: request.answerBytesMax)
   }

@@ -155,19 +155,8 @@ struct ClusterStatus: Sendable {
   }
 
   private func entry(of peer: Peer, _ cluster: Cluster) async -> Entry {
-    var request = PeerTextRequest(
-      subject: "STATUS", head: StatusRequest.head(to: peer, mark: cluster.topology.relayMark),
-      answerBytesMax: NodeStatus.bytesMax)
-    request.reachesOutdatedHosts = true
-    var limits = cluster.limits
-    limits.idleTimeout = min(limits.idleTimeout, Self.answerTimeout)
     do throws(ExchangeError) {
-      let text = try await peers.ask(request, of: peer, limits)
-      do throws(NodeStatusError) {
-        return Entry(try NodeStatus(parsing: text))
-      } catch {
-        throw peers.malformed(.bad("a status with \(error.reason)"), request, of: peer)
-      }
+      return Entry(try await peers.status(of: peer, cluster, within: Self.answerTimeout))
     } catch {
       switch error {
       case .refused(let failure), .staleLayout(let failure):
