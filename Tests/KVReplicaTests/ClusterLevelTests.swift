@@ -35,6 +35,12 @@ import Testing
     #expect(level.reasonToPause == nil && level.problem == nil)
   }
 
+  @Test func onlyAStandaloneHostServesBesideAnOutdatedOne() throws {
+    hear("node2", at: ProtocolLevel(ProtocolLevel.previous.number - 1))
+    #expect(level.reasonNotServing(try topology())?.hasPrefix("node2 runs a release before") == true)
+    #expect(level.reasonNotServing(try topology(isStandalone: true)) == nil)
+  }
+
   @Test func thePreviousReleaseIsRefusedWithoutAPauseOnceTheLevelIsInForce() {
     hear("node2", at: .previous)
     level.noteRecorded(LevelRecord(store: .current, cluster: .current))

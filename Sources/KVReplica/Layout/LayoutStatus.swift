@@ -174,7 +174,7 @@ package struct LayoutStatus: Sendable {
 
   /// The reason why this node serves no keys, although it has a peer list. Nil if it serves them.
   package var reasonNotServing: String? {
-    if let reason = layouts.level.reasonToPause, !current.value.topology.isStandalone { return reason }
+    if let reason = layouts.level.reasonNotServing(current.value.topology) { return reason }
     if let twin = peerReports.cloneHostName {
       return "\(twin) has a copy of the data directory of \(current.value.configuration.nodeName)"
     }

@@ -109,12 +109,15 @@ package final class ClusterLevel: Sendable {
 
   /// The reason why this host must change nothing, or nil. That holds beside an outdated host until the cluster has this
   /// release's level, because the other hosts may be outdated too, and still serve.
-  package var reasonToPause: String? {
+  var reasonToPause: String? {
     guard mayHaveOutdatedHosts.load(ordering: .relaxed), case let own = own, own.record.cluster < own.supported else {
       return nil
     }
     return problem?.line
   }
+
+  /// Returns why this host serves no keys, or nil. A host that has always served alone shares no data, and continues.
+  package func reasonNotServing(_ topology: Topology) -> String? { topology.isStandalone ? nil : reasonToPause }
 
   /// The problem to report while any host is outdated.
   package var problem: Problem? {

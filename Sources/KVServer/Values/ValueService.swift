@@ -117,7 +117,7 @@ final class ValueService: Sendable {
   private func checkKnowsOwners(_ cluster: Cluster, about subject: @autoclosure () -> String) throws(ExchangeError)
     -> Bool
   {
-    if let reason = relay.peers.level.reasonToPause, !cluster.topology.isStandalone {
+    if let reason = relay.peers.level.reasonNotServing(cluster.topology) {
       throw .refused(Failure(.unavailable, "\(subject()): \(reason)", outcome: WriteOutcome.none))
     }
     let mayBeUnknown =
