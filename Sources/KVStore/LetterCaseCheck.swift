@@ -20,7 +20,11 @@ package enum LetterCaseCheck {
 
   /// Records that the store is served with all lines in effect, so that the check passes from now on.
   package static func recordPassed(inDataDirectory path: String) throws(SystemError) {
-    let file = try File(path: "\(path)/\(StoreName.identifier)")
+    try recordPassed(in: Directory(path: path))
+  }
+
+  static func recordPassed(in root: borrowing Directory) throws(SystemError) {
+    guard let file = try root.openFile(StoreName.identifier) else { throw .absent(call: "openat") }
     if try file.attribute(attribute, bytesMax: attributeBytesMax) != [] { try file.setAttribute(attribute, []) }
   }
 
