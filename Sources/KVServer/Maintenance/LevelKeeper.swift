@@ -25,7 +25,9 @@ struct LevelKeeper: Worker {
       try store.features.record(isDataDirectory ? level.dueRecord(cluster.topology) : level.own.record)
     } catch {
       let reason =
-        error == .locked ? "kvctl compress must end first" : "the file 'format' cannot be written: \(error)"
+        error == .locked
+        ? "another process, such as kvctl compress, has locked the store"
+        : "the file 'format' cannot be written: \(error)"
       if failure.note(reason) { logger.warning("the upgrade cannot finish, because \(reason)") }
       return
     }
