@@ -4,7 +4,8 @@ import KVHTTP
 /// A command line at the start of a chained body, with which the sender of a blob directs an owner to the source of the
 /// bytes.
 package enum ChainCommand: Equatable, Sendable {
-  /// Has no effect. The previous release reports how many bytes it has fetched only after this command.
+  /// Asks an owner of the previous release to report its progress. Owners of this release always report, and ignore
+  /// the command.
   case report
   /// Fetch the bytes from the first of these members that has them. A later list replaces this one.
   case follow([String])

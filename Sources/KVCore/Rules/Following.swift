@@ -42,7 +42,8 @@ extension Following: RuleDefinition {
   private static let secondSiteCode: UInt8 = 10
   static let codes = [importCode, secondSiteCode]
 
-  private var isImport: Bool { sinceMilliseconds == nil }
+  /// Whether the rule belongs to an import, and not to a second site.
+  package var isImport: Bool { sinceMilliseconds == nil }
 
   var code: UInt8 { isImport ? Self.importCode : Self.secondSiteCode }
   var effect: PrefixRule.Effect { .following(self) }

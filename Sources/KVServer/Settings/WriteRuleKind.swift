@@ -17,7 +17,7 @@ extension WriteRuleKind {
       switch effect {
       case .keep, .versioning: keepsVersions = true
       case .temporaryKeep: (name, keepsVersions) = ("temporary keep rules", true)
-      case .following(let rule): name = name ?? (rule.sinceMilliseconds == nil ? "imports" : "second sites")
+      case .following(let rule): name = name ?? (rule.isImport ? "imports" : "second sites")
       case .expiry, .publicAccess, .denial, .origins, .quota: break
       }
     }

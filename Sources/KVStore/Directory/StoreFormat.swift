@@ -6,7 +6,7 @@ import KVLinux
 /// docs/internals/formats.md specifies it.
 package struct StoreFormat: Equatable, Sendable {
   /// The kinds of files that the store may have. Each case includes the earlier ones.
-  package enum Files: Int, CaseIterable, Comparable, Sendable {
+  package enum Files: Int, Comparable, Sendable {
     case plain = 1
     case compressed
     case versions
