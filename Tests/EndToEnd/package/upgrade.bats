@@ -57,15 +57,9 @@ start_hosts() {
   for node; do await_node "$node"; done
 }
 
-# stop_node N
-stop_node() {
-  kill "$(node_pid "$1")"
-  eventually 120 node_is_gone "$1"
-}
-
 # replace_node N PROGRAM: restarts that host with the program, as systemctl restart does.
 replace_node() {
-  stop_node "$1"
+  stop_hosts "$1"
   KVNODE=$2 start_hosts "$1"
 }
 
@@ -215,7 +209,7 @@ lists_rule() { [[ $(kvctl_of_root rule list) == *"$1"* ]]; }
   get 1 key | cmp - value
   for node in 1 4; do replace_node "$node" "$KVNODE"; done
   eventually 60 all_stores_have_level
-  stop_node 1
+  stop_hosts 1
   run -78 timeout 120 "$HELPERS/fakes/socket_unit.py" run socket1 "$EARLIER" --config "$CLUSTER/node1.conf"
   assert_matches "its file 'format' says 'kvnode 1.x0alevel 16" "$output"
 }
@@ -247,7 +241,7 @@ lists_rule() { [[ $(kvctl_of_root rule list) == *"$1"* ]]; }
   eventually 60 all_stores_have_level
   key=$(key_owned_by 1 key)
   echo value >value
-  stop_node 3
+  stop_hosts 3
   rm -r "$CLUSTER/node3"
   KVNODE=$EARLIER start_hosts 3
   eventually 60 has_problem 1 host_outdated

@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Opens and checks the archives in helpers/data/stores. To be loaded after support and parts.
+# Opens and checks the archives in helpers/data/stores. To be loaded after support, layout and parts.
 
 # The arguments with which curl signs a request of S3.
 readonly S3=(--aws-sigv4 aws:amz:us-east-1:s3 --user "main:$MAIN_SECRET" -H 'x-amz-content-sha256: UNSIGNED-PAYLOAD')
@@ -11,12 +11,6 @@ start_with_states() {
   local node
   for node; do launch_with_state "$node" "$CLUSTER/state$node"; done
   for node; do await_node "$node"; done
-}
-
-stop_hosts() {
-  local node
-  for node; do kill "$(node_pid "$node")"; done
-  for node; do eventually 60 node_is_gone "$node"; done
 }
 
 # without_service COMMAND...: runs it with a systemctl that does nothing.
