@@ -230,7 +230,7 @@ package struct Wording: Equatable, Sendable {
       advice: "On each host that is too old, \(upgradeSteps).", state: "waits for an upgrade"),
     .levelUnrecorded: Wording(
       .warning, .disk, "cannot finish the upgrade",
-      advice: "Let kvctl compress end, or check the disk (dmesg) and its free space. The node tries again by itself."),
+      advice: "Let a compression end, or check the disk (dmesg) and its free space. The node tries again by itself."),
     .versionsDiffer: Wording(
       .note, .list, "The hosts run different versions", advice: "Upgrade the others too, one at a time."),
     .publicValues: Wording(
