@@ -28,7 +28,7 @@ let programs: [Target] = [
   .systemLibrary(name: "CLMDB", pkgConfig: "lmdb", providers: [.apt(["liblmdb-dev"])]),
   .systemLibrary(name: "CExpat", pkgConfig: "expat", providers: [.apt(["libexpat1-dev"])]),
   .systemLibrary(name: "CSystemd", pkgConfig: "libsystemd", providers: [.apt(["libsystemd-dev"])]),
-  .target(name: "CLinux"),
+  .target(name: "CLinux", cSettings: [.define("_FORTIFY_SOURCE", to: "2", .when(configuration: .release))]),
   .target(name: "KVHTTP", swiftSettings: safe),
   .target(name: "KVCore", dependencies: ["KVHTTP"], swiftSettings: safe),
   .target(name: "KVDialect", dependencies: ["KVCore", "KVHTTP"], swiftSettings: safe),

@@ -233,8 +233,6 @@ int clinux_set_attribute(int file, const char *name, const void *value, size_t b
   return fsetxattr(file, name, value, bytes, 0);
 }
 
-char *clinux_real_path(const char *path) { return realpath(path, 0); }
-
 int clinux_remove_attribute(int file, const char *name) { return fremovexattr(file, name); }
 
 // A name of more than 15 characters is refused. The error is ignored, because nothing depends on the name.

@@ -1,6 +1,5 @@
 // The calls by which a node reads and changes files. The kernel carries them out; the simulated disks may refuse them, and record
 // them for a power cut.
-#undef _FORTIFY_SOURCE
 #define _GNU_SOURCE
 #include "kernel.h"
 

@@ -65,8 +65,6 @@ int clinux_create_unnamed(int directory);
 // Returns a file's creation time in nanoseconds since 1970, or 0 if the file system does not report it.
 uint64_t clinux_created_at(int directory, const char *name);
 int clinux_set_attribute(int file, const char *name, const void *value, size_t bytes);
-// Calls realpath(3), which Swift cannot import under _FORTIFY_SOURCE. The caller must free the result.
-char *clinux_real_path(const char *path);
 int clinux_remove_attribute(int file, const char *name);
 // How many processors the calling thread may run on, or -1.
 int clinux_processor_count(void);

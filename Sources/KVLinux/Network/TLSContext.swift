@@ -137,7 +137,7 @@ package final class TLSContext: @unchecked Sendable {
   }
 
   // The callback types are spelled out. With OpenSSL's own type names, modules that import this class would also import
-  // OpenSSL's headers, which conflict with Glibc's under _FORTIFY_SOURCE.
+  // OpenSSL's headers.
   private static let prepareTicket:
     @convention(c) (
       OpaquePointer?, UnsafeMutablePointer<UInt8>?, UnsafeMutablePointer<UInt8>?, OpaquePointer?, OpaquePointer?, CInt

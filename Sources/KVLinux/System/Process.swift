@@ -51,7 +51,7 @@ package enum Process {
 
   /// Returns the absolute path with all symbolic links resolved, or nil if that fails (realpath(3)).
   package static func resolvedPath(_ path: String) -> String? {
-    guard let resolved = clinux_real_path(path) else { return nil }
+    guard let resolved = realpath(path, nil) else { return nil }
     defer { free(resolved) }
     return String(cString: resolved)
   }
