@@ -8,7 +8,7 @@ readonly TEST_PACKAGES=(
 )
 readonly TEST_DAEMONS=(haproxy nginx)
 # What checking the package and booting machines needs.
-readonly MACHINE_PACKAGES=(apt-utils gnupg lintian man-db mmdebstrap systemd-container)
+readonly MACHINE_PACKAGES=(apt-utils gnupg lintian man-db mmdebstrap openssh-client systemd-container)
 
 # What only a test with the tag needs:PROGRAM may use: programs with their packages, those whose packages start a daemon, and
 # clients that Debian does not have.
