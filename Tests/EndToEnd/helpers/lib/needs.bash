@@ -4,7 +4,7 @@
 # What any test may use.
 readonly TEST_PACKAGES=(
   attr awscli bats curl e2fsprogs git iproute2 jq mount netcat-openbsd netcat-traditional nftables procps python3 python3-boto3
-  python3-pip python3-requests rclone rsync shellcheck socat strace util-linux wget xxhash zstd
+  python3-pip python3-requests rclone rsync shellcheck socat strace util-linux wget xxd xxhash zstd
 )
 readonly TEST_DAEMONS=(haproxy nginx)
 # What checking the package and booting machines needs.
