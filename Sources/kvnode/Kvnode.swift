@@ -97,6 +97,8 @@ enum Kvnode {
     } catch let error as SocketsError where error.needsAdministrator {
       terminate(ExitStatus.configuration, ["\(error)"])
     } catch let error as TLSError {
+      // The certificate is loaded after the store was created, which the next start must not take for an old one.
+      try? LetterCaseCheck.recordPassed(inDataDirectory: configuration.dataDirectory)
       terminate(ExitStatus.configuration, ["[TLS]: \(error)"])
     } catch let error as StoreRefusal {
       terminate(ExitStatus.configuration, ["\(error)"])

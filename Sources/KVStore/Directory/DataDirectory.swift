@@ -42,8 +42,7 @@ package final class DataDirectory: Sendable {
     let root = try openRoot(path)
     let memory = stateDirectory.map { HostStoreRecord(statePath: $0, dataPath: path) }
     let found = try StoreIdentifier.read(in: root, path)
-    let isNew = try !hasFormat(root, path)
-    if let memory { try memory.check(root, hasFormat: !isNew, found) }
+    if let memory { try memory.check(root, hasFormat: try hasFormat(root, path), found) }
     try checkOrCreateFormat(path, root)
     let isRecent = memory?.confirmsRecency(for: root)
     if mayBeReadOnly, let found, root.isOnReadOnlyFileSystem {
@@ -54,8 +53,6 @@ package final class DataDirectory: Sendable {
       if try root.status(of: StoreName.staging) == nil || isRecent == false { try RestoreMark.set(in: root) }
     }
     let identifier = if let found { found } else { try newIdentifier(in: root, path) }
-    // A file system without attributes is reported when it is probed.
-    if isNew, found == nil { try? LetterCaseCheck.recordPassed(in: root) }
     if let memory { try memory.remember(identifier) }
     let dataDirectory = try DataDirectory(root, path, identifier, memory)
     try dataDirectory.prepare(path)
