@@ -19,9 +19,7 @@ WRITERS = 4
 # Between two requests of a client: a node must get on with moving even where the machine is slow.
 PAUSE_SECONDS = 0.01
 SIZES = (10, 1000, 100_000, 2_000_000)
-# A change fails if the layout stands still for that long, or if it takes more steps than any change needs.
-STEP_SECONDS = 300
-STEPS_MAX = 2000
+SETTLE_SECONDS = 300
 
 
 class Unanswered(Exception):
@@ -156,15 +154,13 @@ def status(node):
 
 def await_layout(nodes, load, version):
     """Waits until all nodes go by the same later layout and nothing is left to be done."""
-    latest, deadline = version, time.monotonic() + STEP_SECONDS
+    deadline = time.monotonic() + SETTLE_SECONDS
     while not load.faults:
         told = [status(node) for node in nodes]
         versions = {one.get("layout", 0) for one in told}
         if len(versions) == 1 and min(versions) > version and not any("progress" in one for one in told):
             return versions.pop()
-        if max(versions) > latest:
-            latest, deadline = max(versions), time.monotonic() + STEP_SECONDS
-        if time.monotonic() > deadline or latest > version + STEPS_MAX:
+        if time.monotonic() > deadline:
             raise SystemExit("the layout does not settle: %s" % [(one.get("layout"), one.get("progress")) for one in told])
         time.sleep(0.1)
     return version

@@ -9,7 +9,7 @@ import sys
 import threading
 
 from cluster import PORT, Node
-from moving import await_layout
+from moving import PAUSE_SECONDS, await_layout
 
 HOSTS = (1, 2, 3, 4)
 STAYING_HOSTS = (1, 2)
@@ -45,7 +45,7 @@ class Load:
     def store(self, client):
         chooser = random.Random(client)
         number = 0
-        while not self.done.is_set():
+        while not self.done.wait(PAUSE_SECONDS):
             number += 1
             key = "c%d-%d" % (client, number)
             host = chooser.choice(HOSTS)
