@@ -14,6 +14,9 @@ load ../helpers/lib/founded
 LARGE_BYTES=$((64 << 20))
 # Of some thousand requests.
 OVERTAKEN_MAX=5
+# A host that stops first finishes the transfers of the load.
+# shellcheck disable=SC2034 # stop_hosts reads it.
+STOP_SECONDS=120
 
 setup_file() { export BATS_TEST_TIMEOUT=1800; }
 

@@ -15,11 +15,11 @@ has_problem() { [[ $(told "$1") == *".code\":\"$2\""* ]]; }
 
 reload() { kill -HUP "$(node_pid "$1")"; }
 
-# stop_hosts N...: stops these nodes as systemctl does, and waits until they have ended.
+# stop_hosts N...: stops these nodes as systemctl does, and waits until they have ended, each for STOP_SECONDS or a minute.
 stop_hosts() {
   local node
   for node; do kill "$(node_pid "$node")"; done
-  for node; do eventually 120 node_is_gone "$node"; done
+  for node; do eventually "${STOP_SECONDS:-60}" node_is_gone "$node"; done
 }
 
 # is_settled VERSION N...: the nodes go by one layout later than that version, and have nothing left to do. Tests ask for this over
