@@ -80,10 +80,13 @@ extension NodeWorld {
     try await hosts[2].install(.previous)
     await pause(Self.agreementSeconds)
     try await reach("node3 is named", if: namesOutdatedNode3())
+    let uploads = network.holdMessages { $0.head.starts(with: "PUT ".utf8) && $0.head.contains("Host: 10.0.0.3:".utf8) }
+    uploads.release()
     guard await workload.write(.put, Self.storyKey, at: 0, isLarge: true) == .done else {
       throw Violation("an outdated host stops a cluster that has the level")
     }
     await pause(Self.agreementSeconds)
+    guard uploads.first == nil else { throw Violation("a value is sent to an outdated host") }
     guard hosts[2].dataDisk.image.storyFile == file else { throw Violation("an outdated host gets a copy") }
     guard await client.send("GET", "?list", to: 2).status == 503, await workload.write(.put, 0, at: 2) != .done else {
       throw Violation("an outdated host is served")
