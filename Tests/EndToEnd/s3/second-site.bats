@@ -32,6 +32,14 @@ count_versions() { curl --silent --fail --user "main:$SECRET" "$ENDPOINT/photos/
 
 has_value_or_failure() { other get "$1" 2>/dev/null | cmp --silent - "$2" || grep -qF "$1" followed; }
 
+count_copies() { "$site" ls photos/ | wc -l; }
+
+# await_complete for thousands of values, which take long on a busy machine. It fails only if a whole wait brings no further value.
+await_all_copies() {
+  local earlier
+  until earlier=$(count_copies) && await_complete; do (($(count_copies) > earlier)) || return; done
+}
+
 @test "versions, tags and locks arrive, other clients wait, and taking over ends the follower" {
   run_other_kvnode
   stores_do fill_versions photos
@@ -172,7 +180,7 @@ has_value_or_failure() { other get "$1" 2>/dev/null | cmp --silent - "$2" || gre
     start_for_test "$node"
     await_cluster
   done
-  await_complete
+  await_all_copies
   stores_do compare photos
   kill_node 5
   eventually 180 says 'the second site is behind: photos/ is complete up to .*127.0.0.5' kvctl status
@@ -225,7 +233,7 @@ race_while_disk_fails() {
   cluster_does fill_many photos 3000 10
   give_key second 'read,list:photos/ status'
   follow_cluster photos/
-  await_complete
+  await_all_copies
   kill_followers
   : >followed
   kill_node 3
